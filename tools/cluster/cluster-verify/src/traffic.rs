@@ -48,6 +48,11 @@ pub(crate) fn check(
     Ok([findings, listeners::check(platform)].concat())
 }
 
+/// Returns the time until the next poll. A healthy cluster is done within seconds; a slow one is asked less often.
+fn poll_delay(started_at: Instant) -> Duration {
+    (started_at.elapsed() / 20).clamp(POLL_INTERVAL / 10, POLL_INTERVAL)
+}
+
 fn not_checked(target: &str, reason: impl ToString) -> Finding {
     NOT_CHECKED_RULE.finding(target, Status::Warn).with_current(reason)
 }
@@ -82,8 +87,8 @@ impl Check<'_> {
         Retry::new(POLL_INTERVAL, POLL_INTERVAL * 4).timeout(self.request_timeout * 3)
     }
 
-    fn pause(&self) -> cli::Result<()> {
-        self.stop.sleep(POLL_INTERVAL);
+    fn pause(&self, started_at: Instant) -> cli::Result<()> {
+        self.stop.sleep(poll_delay(started_at));
         if self.stop.is_requested() {
             Err(Error::unavailable("sending traffic", self.stop.reason()))
         } else {
@@ -95,7 +100,7 @@ impl Check<'_> {
     fn await_pods(&self, workload: &Workload) -> cli::Result<(Vec<Pod>, Vec<Finding>)> {
         let started_at = Instant::now();
         loop {
-            self.pause()?;
+            self.pause(started_at)?;
             let listed =
                 self.retry().run(|| workload.pods()).context("listing the pods that send traffic")?;
             let mut by_node: std::collections::BTreeMap<_, _> =
@@ -142,13 +147,13 @@ impl Check<'_> {
             self.retry().run(|| workload.send_targets(pod, &lines)).context("giving a pod its targets")?;
             senders.push((pod, targets, Err("no result in time".to_owned())));
         }
-        let deadline = Instant::now() + RESULT_TIMEOUT;
+        let started_at = Instant::now();
         let is_due = |result: &Result<Round, String>| {
-            Instant::now() < deadline
+            started_at.elapsed() < RESULT_TIMEOUT
                 && !result.as_ref().is_ok_and(|round| round.has_passed() || round.number >= MAX_ROUNDS)
         };
         while senders.iter().any(|(.., result)| is_due(result)) {
-            self.pause()?;
+            self.pause(started_at)?;
             for (pod, _, result) in senders.iter_mut().filter(|(.., result)| is_due(result)) {
                 *result =
                     workload.last_log_line(pod).map_err(|error| format!("reading the pod's log: {error}"));

@@ -19,12 +19,21 @@ probe() {
   esac
 }
 
-until [ -s /plan/targets ]; do sleep 1; done
+# Some builds of busybox sleep only whole seconds.
+pause() { sleep 0.1 2>/dev/null || sleep 1; }
+
+# kube-proxy and the routes follow new pods after a moment, so an early failure is retried at once.
+probe_until_settled() {
+  while probe "$@"; [ $outcome != passed ] && [ "$(date +%s)" -lt "$settled_at" ]; do pause; done
+}
+
+until [ -s /plan/targets ]; do pause; done
+settled_at=$(($(date +%s) + 3))
 round=0
 while [ $((round += 1)) -le 20 ]; do
   while read -r index kind address; do
     grep -qs passed "$index.outcome" ||
-      { outcome=failed && probe "$kind" "$address" >/dev/null; printf ',"%s":"%s"' "$index" $outcome >"$index.outcome"; } &
+      { outcome=failed && probe_until_settled "$kind" "$address" >/dev/null; printf ',"%s":"%s"' "$index" $outcome >"$index.outcome"; } &
   done </plan/targets
   wait
   echo "{\"round\":$round,\"outcomes\":{$(cat ./*.outcome | cut -c2-)}}"

@@ -156,16 +156,15 @@ impl Drop for Workload<'_> {
                 ));
             }
         }
-        let deadline = Instant::now() + REMOVAL_TIMEOUT;
-        while let Some(pods) = self.pods().ok().filter(|pods| !pods.is_empty()) {
-            if Instant::now() > deadline {
-                // The kubelet of a node that has failed does not confirm the deletion.
-                for pod in pods {
-                    self.client.delete(&pod.path(), &pod.metadata.uid, Some(0), self.deadline()).ok();
-                }
-                return;
+        let started_at = Instant::now();
+        // The pods have no state, so no kubelet needs to confirm their end. That of a failed node never would.
+        while let Some(pods) =
+            self.pods().ok().filter(|pods| !pods.is_empty() && started_at.elapsed() < REMOVAL_TIMEOUT)
+        {
+            for pod in pods {
+                self.client.delete(&pod.path(), &pod.metadata.uid, Some(0), self.deadline()).ok();
             }
-            std::thread::sleep(crate::POLL_INTERVAL);
+            std::thread::sleep(super::poll_delay(started_at));
         }
     }
 }
