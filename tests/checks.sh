@@ -10,7 +10,7 @@ prints_nothing() {
 
 lint_shell() {
   local scripts
-  mapfile -t scripts < <(grep -rlE --exclude-dir=fixtures --exclude='*.py' --exclude='*.rs' '^#!/bin/(ba)?sh|^# shellcheck shell=' scripts tests .ci)
+  mapfile -t scripts < <(grep -rlE --exclude-dir=fixtures --exclude='*.py' --exclude='*.rs' '^#!/bin/(ba)?sh|^# shellcheck shell=' scripts tests tools/cluster/cluster-flow/src .ci)
   python3 -B tests/runner/shell_lint.py "$CACHE/shellcheck-passed" "${scripts[@]}"
 }
 

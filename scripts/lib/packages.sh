@@ -142,9 +142,9 @@ stage_package() (
       [ "$prefix" = /usr ] || install -m 0755 scripts/lib/retry "$dest/bin/retry"
       ;;
     cluster)
-      data scripts/lib scripts/lib/cluster.sh
-      install -m 0755 scripts/lib/on-host "$dest/share/bareplane/scripts/lib/"
-      data scripts/lib/cluster scripts/lib/cluster/*
+      install -D -m 0755 -t "$dest/share/bareplane/scripts/lib" scripts/lib/on-host
+      data scripts/lib scripts/lib/cluster-wrapper.sh
+      install -D -m 0755 -t "$dest/share/bareplane/scripts/examples" scripts/examples/build-cluster
       data scripts/ansible scripts/ansible/*
       ;;
     monitoring)

@@ -72,7 +72,6 @@ pub(crate) fn cases(root: &Path) -> trycmd::TestCases {
 
 /// Commands that are covered by the end-to-end test of a whole workflow, instead of one named after them.
 const COVERED_BY_WORKFLOW_TEST: &[(&str, &str)] = &[
-    ("cluster-flow", "cluster/cluster-up-output.sh"),
     ("es-query", "logging/efk-ship.sh"),
     ("img-scan", "images/image-pipeline.sh"),
     ("zbx-send", "monitoring/zabbix.sh"),

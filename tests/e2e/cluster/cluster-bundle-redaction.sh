@@ -3,7 +3,7 @@
 # Weight: 0.25
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
-redact() { bash "$ROOT/scripts/lib/cluster/collect-diagnostics" redact; }
+redact() { bash "$ROOT/tools/cluster/cluster-flow/src/flows/collect-diagnostics.sh" redact; }
 
 openssl genpkey -algorithm ec -pkeyopt ec_paramgen_curve:P-256 -out "$WORK/key.pem"
 # Every secret that is not generated contains `s3cr3t`.

@@ -55,7 +55,7 @@ expect 0 renew --within 30d
 assert_records 'length == 0'
 proved "a cluster whose certificates have all expired works again, with both kubelets; a second run changes nothing"
 
-expect 2 hosts exec cp1 /opt/bareplane/kubeadm-renew issue --for w1 --node-name cp1 --host cp1 /run/bareplane/platform.yaml
+expect 2 hosts exec cp1 /opt/bareplane/kubeadm-renew issue --for w1 --node-name cp1 --host cp1 - <"$WORK/platform.yaml"
 [ ! -s "$OUT" ] || fail "a worker got the identity of another node"
 hosts exec cp1 mv /etc/kubernetes/pki/ca.key /root
 before=$(cluster_fingerprint)

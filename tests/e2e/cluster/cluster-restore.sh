@@ -97,7 +97,7 @@ expect 0 kill_at_each_step restore --from "$BACKUP"
 [ "$KILLED" -ge 3 ] || fail "only $KILLED kills"
 { has_configmap early && ! has_configmap late && [ "$(secret early)" = cuckoo ]; } || fail "not the objects of the backup"
 assert_deployment_runs after-restore
-[ -z "$(hosts exec cp1 find /var/lib/bareplane/restore -name 'backup*')" ] || fail "a copy stayed on the host"
+[ -z "$(hosts exec cp1 find /var/lib/bareplane /run/bareplane -name 'run-*')" ] || fail "a copy stayed on the host"
 expect 0 restore --from "$BACKUP"
 assert_records 'length == 0'
 proved "killed at $KILLED steps, the restore brings back data, PKI and the old key; a second run changes nothing"

@@ -94,8 +94,6 @@ for JOINED in false true; do
 done
 proved "a plan for 1,000 workers starts as many programs as one for 3, whether they have joined or not"
 
-expect 0 cluster-flow --dir run start cluster-up -- plan platform.yaml
-expect 1 cluster-flow --dir run is running
 sed s/pod_cidr/podCIDR/ platform.yaml >typo.yaml
 for flow in "$ROOT"/scripts/cluster-{up,reboot,renew,backup}; do expect 2 "$flow" plan typo.yaml; done
 proved "an invalid document is status 2, not a pending change"

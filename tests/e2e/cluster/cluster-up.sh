@@ -161,7 +161,7 @@ proved "the next run resumes after kill -9 during init, and during a join before
 
 within 120 nodes_are 4
 within 60 nodes_are 3 -l node-role.kubernetes.io/control-plane
-for name in cp1 cp2 cp3; do hosts exec "$name" test ! -e /run/bareplane/credentials.json || fail "credentials were left on $name"; done
+for name in cp1 cp2 cp3; do [ -z "$(hosts exec "$name" find /run/bareplane -name 'run-*')" ] || fail "credentials were left on $name"; done
 within 60 voters_are 3
 [ "$(hosts exec lb1 cat /proc/sys/net/ipv4/conf/eth0/arp_ignore)" = 1 ] || fail "lb1's kernel parameters wait for a boot"
 proved "the cluster has three control planes, a worker and three voting etcd members"
@@ -176,7 +176,7 @@ printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyCon
 printf '%s\n' 'apiVersion: kubeadm.k8s.io/v1beta4' 'kind: ClusterConfiguration' 'scheduler: {extraArgs: [{name: profiling, value: "false"}]}' >"$WORK/flag.yaml"
 expect 1 up --part init --extra "$WORK/proxy.yaml" --extra "$WORK/flag.yaml"
 assert_records 'map([.check, .host] | join(" ")) | sort == ([("kube-proxy", "kube-scheduler", "kubeadm-config") + " cp" + ("1", "2", "3")] | sort)'
-expect 1 hosts exec cp2 /opt/bareplane/kubeadm-init plan /run/bareplane/platform.yaml
+expect 1 hosts exec cp2 /opt/bareplane/kubeadm-init plan - <"$WORK/platform.yaml"
 assert_records 'any(.check == "etcd" and (.why | contains("--unsafe-no-fsync"))) and any(.check == "kubeadm-config")'
 [ "$(file_metadata)" = "$(cat "$WORK/stamps")" ] || fail "a comparison wrote something"
 proved "without the part reconfigure, settings that were added or removed later are reported, from the nodes' files and from the API"

@@ -22,7 +22,7 @@ expect 0 pipe-check "$WORK"/{orders,feeds,gate,balancer}
 proved "the recipes pass pipe-check"
 
 # bash and pipe-check must both accept, or both reject, each truncated copy of a script.
-script=scripts/cluster-up
+script=scripts/examples/build-cluster
 lines=$(wc -l <"$script")
 for ((n = 30; n < lines; n += 7)); do
   head -n "$n" "$script" >"$WORK/part"

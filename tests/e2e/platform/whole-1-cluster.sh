@@ -52,7 +52,7 @@ proved "one run builds the platform; the nodes joined before there was a pod net
 
 expect 0 guide 4
 [ ! -s "$OUT" ] || fail "the second run has changed something"
-hosts exec w1 sh -c '[ ! -e /run/bareplane/agents ] && [ ! -e /etc/bareplane/agents/bmc-secret ]' || fail "a host has secrets that it does not need"
+hosts exec w1 sh -c '! find /run/bareplane -name "run-*" | grep . && [ ! -e /etc/bareplane/agents/bmc-secret ]' || fail "a host has secrets that it does not need"
 proved "the second run changes nothing"
 
 cat >volume.yaml <<END

@@ -99,6 +99,9 @@ struct Args {
     /// Mirror of Docker's repository, if it is not that of --mirror
     #[arg(long, value_name = "URL")]
     docker_mirror: Option<String>,
+    /// Read the document's text from this copy; its paths stay relative to the original
+    #[arg(long, value_name = "COPY")]
+    snapshot: Option<Input>,
     #[command(flatten, next_help_heading = "Server options")]
     tls: TlsArgs,
     #[command(flatten)]
@@ -113,7 +116,8 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut platform = Input::File(args.file.clone()).parse_document(platform::parse)?;
+    let input = args.snapshot.clone().unwrap_or_else(|| Input::File(args.file.clone()));
+    let mut platform = input.parse_document(platform::parse)?;
     let document = std::path::absolute(&args.file).invalid("reading arguments")?;
     platform.resolve_paths(document.parent().unwrap_or(Path::new("/")));
     let saved = document.with_extension("downloads");

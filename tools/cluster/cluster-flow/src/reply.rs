@@ -11,9 +11,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
     pub(crate) text: String,
+    pub(crate) messages: String,
     pub(crate) status: u8,
-    /// The part, add-on, server or path that the command was run for.
-    pub(crate) subject: String,
 }
 
 impl Reply {
@@ -24,6 +23,10 @@ impl Reply {
 
     pub(crate) fn findings(&self) -> cli::Result<Vec<HostFinding>> {
         self.records("finding")
+    }
+
+    pub(crate) fn results(&self) -> cli::Result<Vec<HostResult>> {
+        self.records("ssh-result")
     }
 
     pub(crate) fn changes(&self) -> cli::Result<Vec<Hosted<Change>>> {
@@ -110,6 +113,15 @@ impl HostResult {
     /// Whether the command ran, and answered "no".
     pub(crate) fn is_negative(&self) -> bool {
         self.error == Some(SshError::HostFailed) && self.rc == Some(1)
+    }
+
+    /// Returns the command's standard output, or a message that says why it failed.
+    pub(crate) fn into_output(self) -> Result<String, String> {
+        if self.error.is_none() {
+            return Ok(self.stdout.unwrap_or_default());
+        }
+        let messages = self.stderr.clone().filter(|text| !text.trim().is_empty());
+        Err(format!("{}: {}", self.host, messages.unwrap_or_else(|| self.failure_reason()).trim_end()))
     }
 
     pub(crate) fn error_name(&self) -> String {

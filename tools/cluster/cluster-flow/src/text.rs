@@ -1,19 +1,15 @@
 //! Renders a flow's output for people. Changes and findings that hosts have in common are printed once, when a
-//! line of another kind follows. The record `flow-end` brings the total.
+//! line of another kind follows.
 
 use std::collections::{BTreeSet, HashMap};
-use std::io::{BufRead, Write};
 
-use cli::Out;
 use cluster_records::RollHost;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::reply::{HostResult, Outline};
-use crate::run::Run;
 
 const DEFAULT_WIDTH: usize = 80;
-const MIN_WIDTH: usize = 40;
 const HOST_COLUMN: usize = 48;
 const MAX_LISTED_HOSTS: usize = 20;
 const MAX_DIFF_BYTES: usize = 400;
@@ -49,12 +45,6 @@ struct StepRecord {
     error: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct FlowEnd {
-    status: u8,
-    is_complete: bool,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Renderer {
     tool: String,
@@ -68,34 +58,6 @@ pub(crate) struct Renderer {
     turns: usize,
     steps: usize,
     others: usize,
-}
-
-/// Copies the input as text. If the flow prints records, they pass unchanged, and the total is a message.
-pub(crate) fn render(
-    run: &Run,
-    columns: usize,
-    input: impl BufRead,
-    out: &mut Out,
-) -> Result<(), std::io::Error> {
-    let mut renderer = Renderer::new(run, if columns == 0 { DEFAULT_WIDTH } else { columns.max(MIN_WIDTH) });
-    for line in input.split(b'\n') {
-        let line = String::from_utf8_lossy(&line?).into_owned();
-        let is_last = Outline::parse(&line).record == "flow-end";
-        let mut lines = renderer.push(&line);
-        if !run.options.is_text() {
-            if is_last {
-                return renderer.total(&line).map_or(Ok(()), |total| writeln!(std::io::stderr(), "{total}"));
-            }
-            lines = vec![line];
-        }
-        let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-        out.write(text.as_bytes()).and_then(|()| out.flush()).map_err(std::io::Error::other)?;
-        // A shared ssh connection may keep the pipe open.
-        if is_last {
-            break;
-        }
-    }
-    Ok(())
 }
 
 pub(crate) fn plural(count: usize, noun: &str) -> String {
@@ -135,8 +97,15 @@ fn short_diff(diff: &str) -> Option<String> {
 }
 
 impl Renderer {
-    pub(crate) fn new(run: &Run, width: usize) -> Self {
-        Self { tool: run.tool.clone(), is_plan: run.is_plan(), width, ..Self::default() }
+    pub(crate) fn new(tool: &str, is_plan: bool, columns: Option<usize>) -> Self {
+        Self { tool: tool.to_owned(), is_plan, width: columns.unwrap_or(DEFAULT_WIDTH), ..Self::default() }
+    }
+
+    /// Returns the lines of the changes and findings that are not printed yet.
+    pub(crate) fn flush(&mut self) -> Vec<String> {
+        let mut entries: Vec<_> = self.pending.drain().collect();
+        entries.sort_by_key(|(_, (position, _))| *position);
+        entries.iter().flat_map(|(entry, (_, hosts))| self.render_entry(entry, hosts)).collect()
     }
 
     /// Returns the lines that are due after this line of the flow.
@@ -146,10 +115,7 @@ impl Renderer {
             self.add(entry);
             return Vec::new();
         }
-        let mut groups: Vec<_> = self.pending.drain().collect();
-        groups.sort_by_key(|(_, (position, _))| *position);
-        let mut lines: Vec<_> =
-            groups.iter().flat_map(|(entry, (_, hosts))| self.render_entry(entry, hosts)).collect();
+        let mut lines = self.flush();
         match kind.as_str() {
             "" if line.starts_with('[') => lines.push(printable(line)),
             "" if line.starts_with("hint: ") => lines.extend(self.wrap("      ", 12, line)),
@@ -158,7 +124,6 @@ impl Renderer {
                 6,
                 line.strip_prefix(&format!("{}: ", self.tool)).unwrap_or(line),
             )),
-            "flow-end" => lines.extend(self.total(line)),
             _ => {
                 let text = self.describe(&kind, line).unwrap_or_else(|_| line.to_owned());
                 lines.extend(self.wrap("  ", 6, &text));
@@ -288,17 +253,16 @@ impl Renderer {
     }
 
     /// Returns the last line; `None` for a run that failed before it had anything to count.
-    fn total(&self, line: &str) -> Option<String> {
-        let end: FlowEnd = serde_json::from_str(line).ok()?;
-        if self.changes + self.findings + self.steps == 0 && end.status > 1 {
+    pub(crate) fn total(&self, status: u8, is_complete: bool) -> Option<String> {
+        if self.changes + self.findings + self.steps == 0 && status > 1 {
             return None;
         }
-        let is_stopped = end.status != 0 && !end.is_complete;
+        let is_stopped = status != 0 && !is_complete;
         let outcome = match (is_stopped, self.is_plan) {
             (true, true) => "Plan stopped; nothing was changed",
             (true, false) => "Stopped",
             (false, true) => "Plan",
-            (false, false) if end.status == 0 => "Done",
+            (false, false) if status == 0 => "Done",
             (false, false) => "Done, with problems",
         };
         let change = if is_stopped && self.is_plan { "pending change" } else { "change" };

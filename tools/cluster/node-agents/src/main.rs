@@ -84,6 +84,9 @@ enum Command {
         /// Directory to write them to
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
+        /// Read the document's text from this copy; its paths stay relative to the original
+        #[arg(long, value_name = "COPY")]
+        snapshot: Option<Input>,
         #[command(flatten)]
         document: DocumentArgs,
     },
@@ -184,8 +187,8 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Stage { out: directory, document } => {
-            let platform = document.file.parse_document(platform::parse)?;
+        Command::Stage { out: directory, snapshot, document } => {
+            let platform = snapshot.as_ref().unwrap_or(&document.file).parse_document(platform::parse)?;
             Sources::new(&platform, document.directory(), None).stage(&document.kinds(), directory)?;
             Ok(Answer::Yes)
         }

@@ -279,6 +279,12 @@ struct RollArgs {
     /// Time limit for a host to boot, and to become ready; if given, also for the pods [default: 15m]
     #[arg(long, value_name = "TIME")]
     ready_timeout: Option<cli::Duration>,
+    /// Read the document's text from this copy; its paths stay relative to the original
+    #[arg(long, value_name = "COPY")]
+    snapshot: Option<Input>,
+    /// The step's words for the journal, if the real ones differ in each run; may be repeated
+    #[arg(long, value_name = "WORD")]
+    journal_step: Vec<String>,
     #[command(flatten)]
     connection: ConnectionArgs,
     /// The platform document; standard input if `-`
@@ -328,7 +334,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Plan(options) | Command::Apply(options) => options.with_work()?,
         Command::Guard(options) | Command::Status(options) | Command::Abort(options) => options,
     };
-    let mut platform = options.file.parse_document(platform::parse)?;
+    let mut platform = options.snapshot.as_ref().unwrap_or(&options.file).parse_document(platform::parse)?;
     if let Input::File(path) = &options.file {
         platform.resolve_paths(path.parent().unwrap_or(path));
     }
@@ -428,7 +434,7 @@ impl RollArgs {
             keys.retain(|key, _| key != "maintenance");
         }
         let inputs = serde_json::json!([
-            self.step,
+            if self.journal_step.is_empty() { &self.step } else { &self.journal_step },
             stdin,
             self.reboot,
             self.reboot_check,

@@ -90,15 +90,17 @@ impl Session {
             secret.map_err(|reason| invalid(&reason))?.as_ref().map(cli::read_secret).transpose()?;
         let sudo = remote::Sudo::new(host, options.become_root, password).map_err(invalid)?;
         let agent = quoting::shell_word(&format!("{commands_dir}/node-roll"));
-        let mut ssh = Command::new(&options.ssh)
+        let mut command = Command::new(&options.ssh);
+        command
             .args(client::batch_args(*options.connect_timeout, options.accept_new, Vec::new()))
             .args(client::destination_args(host, options.ssh_config.as_deref()))
             .arg(sudo.command(&format!("{agent} agent")))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .invalid(format!("running {}", options.ssh.display()))?;
+            .stderr(Stdio::piped());
+        // On a shared connection ssh ends at a hangup even under nohup. It ends by itself when its input closes.
+        let mut ssh =
+            process::spawn_detached(&mut command).invalid(format!("running {}", options.ssh.display()))?;
         // If ssh has ended already, the reader reports why.
         let _ = ssh.stdin.as_mut().map(|stdin| stdin.write_all(&sudo.input()));
         let mut session = Self {

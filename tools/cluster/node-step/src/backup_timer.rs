@@ -16,22 +16,45 @@ const HEADER: &str = "# Managed by Bareplane: see cluster.backup in bareplane-pl
 #[derive(Group)]
 #[group(skip)]
 pub(crate) struct Args {
-    /// A calendar event of systemd.time(7); `off` removes the timer, and leaves the backups
-    schedule: String,
-    /// The directory of etcd-check
-    bin: String,
+    /// A calendar event of systemd.time(7); `off` removes the timer, and leaves the backups [default: the document's]
+    #[arg(requires = "keep")]
+    schedule: Option<String>,
+    /// The same as --tools-dir
+    bin: Option<String>,
     /// The directory of the backups
-    dir: String,
+    dir: Option<String>,
     /// The number of backups to keep
+    keep: Option<u32>,
+    /// The directory of etcd-check [default: this command's]
+    #[arg(long, value_name = "DIR", conflicts_with = "bin")]
+    tools_dir: Option<String>,
+}
+
+struct Settings {
+    schedule: String,
+    bin: String,
+    dir: String,
     keep: u32,
 }
 
 pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
+    let documented = if args.schedule.is_some() { None } else { step.required_platform()?.cluster.backup }
+        .unwrap_or_default();
+    let settings = Settings {
+        schedule: args.schedule.clone().unwrap_or(documented.schedule),
+        bin: args
+            .bin
+            .clone()
+            .or_else(|| args.tools_dir.clone())
+            .unwrap_or_else(|| step.commands.display().to_string()),
+        dir: args.dir.clone().unwrap_or(documented.dir),
+        keep: args.keep.unwrap_or(documented.keep),
+    };
     if step.mode == Mode::Check {
-        return check_schedule(step, &args.schedule);
+        return check_schedule(step, &settings.schedule);
     }
     let _lock = step.lock()?;
-    if args.schedule == "off" { remove(step) } else { install(step, args) }
+    if settings.schedule == "off" { remove(step) } else { install(step, &settings) }
 }
 
 /// systemd-analyze also accepts an event that never comes, but then prints no time from now.
@@ -52,7 +75,7 @@ fn quote(word: &str) -> String {
 }
 
 /// A backup that was missed starts with the next boot, before etcd answers. So it is tried for some minutes.
-fn service_unit(Args { bin, dir, keep, .. }: &Args) -> String {
+fn service_unit(Settings { bin, dir, keep, .. }: &Settings) -> String {
     let (mounts, program, dir) = (dir.replace('%', "%%"), quote(&format!("{bin}/etcd-check")), quote(dir));
     format!(
         r#"{HEADER}
@@ -78,8 +101,8 @@ fn timer_unit(schedule: &str) -> String {
     )
 }
 
-fn install(step: &mut Step, args: &Args) -> Result {
-    for (name, content) in [(SERVICE, service_unit(args)), (TIMER, timer_unit(&args.schedule))] {
+fn install(step: &mut Step, settings: &Settings) -> Result {
+    for (name, content) in [(SERVICE, service_unit(settings)), (TIMER, timer_unit(&settings.schedule))] {
         let path = format!("{UNIT_DIR}/{name}");
         if read_file(&path) != content {
             step.change(&path, if exists(&path) { Action::Update } else { Action::Create }, |_| {
@@ -131,7 +154,7 @@ mod tests {
 
     #[test]
     fn systemd_expands_nothing_in_a_directory() {
-        let unit = service_unit(&Args {
+        let unit = service_unit(&Settings {
             schedule: "daily".into(),
             bin: "/b".into(),
             dir: r#"/a "$b" 5%\c"#.into(),

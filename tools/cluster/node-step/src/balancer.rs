@@ -1,14 +1,21 @@
 //! Installs a balancer's files with lb-render and lb-apply, and brings its units into line with them.
 
-use clap::Args as Group;
-use platform::Selinux;
-use records::{Action, Change, FileRecord};
+use std::fs;
+use std::path::Path;
 
-use crate::step::{self, Result, Step, exists, pass_on_messages, text};
+use clap::Args as Group;
+use cli::Context;
+use files::Attributes;
+use platform::Selinux;
+use records::{Action, Change, FileRecord, Finding, Status};
+
+use crate::step::{self, CA_CERTIFICATE, Result, Step, exists, pass_on_messages, read_file, text};
 
 const WATCHER: &str = "bareplane-vipcheck";
 /// The units, in the order in which they start.
 pub(crate) const UNITS: [&str; 4] = ["bareplane-notify", WATCHER, "haproxy", "keepalived"];
+/// The content that was last written to `load_balancing.ca_file`.
+const WRITTEN_CA: &str = "/var/lib/bareplane/balancer-ca.crt";
 const MASTER_SOCKET: &str = "/run/haproxy-master.sock";
 const KEEPALIVED_PID: &str = "/run/keepalived.pid";
 
@@ -23,6 +30,10 @@ pub(crate) struct Args {
 
 pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     let _lock = step.lock()?;
+    let platform = step.required_platform()?;
+    if let Some(settings) = platform.load_balancing.filter(|settings| settings.ca_file != CA_CERTIFICATE) {
+        copy_ca(step, &settings.ca_file)?;
+    }
     let bin = args.bin.clone().unwrap_or_else(|| step.commands.display().to_string());
     let render = [
         "lb-render",
@@ -41,8 +52,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     // A unit has a file or a drop-in. There is no watcher if keepalived runs the check itself.
     let is_rendered = |unit: &str| files.iter().any(|file| file.path.contains(&format!("/{unit}.service")));
     let drops_watcher = !is_rendered(WATCHER) && exists(&format!("/etc/systemd/system/{WATCHER}.service"));
-    let has_selinux =
-        step.platform()?.is_some_and(|platform| platform.defaults.selinux == Selinux::Configure);
+    let has_selinux = platform.defaults.selinux == Selinux::Configure;
     let options: Vec<_> =
         drops_watcher.then_some("--prune").into_iter().chain(has_selinux.then_some("--selinux")).collect();
     let input = text(&rendered.stdout);
@@ -71,6 +81,29 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
         }
     }
     Ok(())
+}
+
+/// Copies the cluster's CA to `load_balancing.ca_file`. A file that this step has not written is the user's, and stays.
+fn copy_ca(step: &mut Step, path: &str) -> Result {
+    let [ca, current, written] = [CA_CERTIFICATE, path, WRITTEN_CA].map(read_file);
+    let compact = |text: &str| text.split_whitespace().collect::<String>();
+    if (!current.is_empty() && compact(&current).contains(&compact(&ca)))
+        || (ca.is_empty() && step.is_apply())
+    {
+        return Ok(());
+    }
+    if exists(path) && current != written {
+        let why = format!("{path} does not hold the cluster's CA, so haproxy may reject the API servers");
+        let finding = step.finding("ca-file", &why, &format!("add {CA_CERTIFICATE} to it, or remove it"));
+        return Ok(step.out.emit(&Finding { status: Status::Warn, ..finding })?);
+    }
+    step.change(path, if exists(path) { Action::Update } else { Action::Create }, |_| {
+        for file in [path, WRITTEN_CA].map(Path::new) {
+            file.parent().map(fs::create_dir_all).transpose().context("copying the CA")?;
+            files::replace(file, ca.as_bytes(), &Attributes::mode(0o644)).context("copying the CA")?;
+        }
+        Ok(())
+    })
 }
 
 /// Reloads daemons that run with our sockets. Others are restarted, keepalived only after haproxy.

@@ -1,12 +1,12 @@
 //! Runs one step of a cluster flow on this host.
 //!
 //! cluster-up(1), cluster-reset(1) and cluster-kubeconfig(1) copy it to the hosts and
-//! call it as root. They put the platform document into `--dir`, as `platform.yaml`.
+//! call it as root. Settings that the arguments leave out come from the platform document.
 //! Run a step by hand to see why it fails:
 //!
 //! ```sh
 //! $ node-step packages plan 1.36.3
-//! $ node-step balancer plan lb1
+//! $ node-step --document platform.yaml balancer plan lb1
 //! ```
 //!
 //! # Exit status
@@ -38,7 +38,7 @@ mod step;
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
-use cli::Out;
+use cli::{Input, Out};
 
 use crate::step::{Result, Step};
 
@@ -47,6 +47,12 @@ struct Args {
     /// The run's directory on this host
     #[arg(long, value_name = "DIR", default_value = step::RUN_DIR)]
     dir: String,
+    /// The platform document; standard input if `-` [default: DIR/platform.yaml, if it exists]
+    #[arg(long, value_name = "FILE")]
+    document: Option<Input>,
+    /// This host's name in the document [default: the machine's name]
+    #[arg(long, value_name = "NAME")]
+    host: Option<String>,
     #[command(subcommand)]
     command: Command,
 }

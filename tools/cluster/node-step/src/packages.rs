@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use clap::Args as Group;
-use cli::Context;
+use cli::{Context, Error};
 use node::PackageManager;
 use node::package_manager::output::{newest, upstream_version};
 use node::package_manager::{CONTAINERD_PACKAGES, KUBERNETES_PACKAGES, Package};
@@ -22,9 +22,9 @@ const CONTEXT: &str = "installing packages";
 
 #[derive(Group)]
 pub(crate) struct Versions {
-    /// The node's version of Kubernetes
+    /// The node's version of Kubernetes [default: the document's]
     #[arg(id = "kubernetes", value_name = "VERSION")]
-    node: String,
+    node: Option<String>,
     /// The cluster's version, which the API server may have already
     #[arg(default_value = "", hide_default_value = true)]
     cluster_version: String,
@@ -42,6 +42,20 @@ pub(crate) struct Programs {
     /// The programs; a package is named like its program by default
     #[arg(value_name = "PATH[=PACKAGE]", value_delimiter = ',', required = true)]
     programs: Vec<String>,
+}
+
+impl Versions {
+    /// Returns the node's and the cluster's version.
+    fn resolve(&self, step: &Step) -> cli::Result<(String, String)> {
+        if let Some(node) = &self.node {
+            return Ok((node.clone(), self.cluster_version.clone()));
+        }
+        let platform = step.required_platform()?;
+        let unknown =
+            || Error::invalid("reading the platform document", format!("no host is called {}", step.host));
+        let host = platform.host_entries().find(|host| host.name == step.host).ok_or_else(unknown)?;
+        Ok((host.kubernetes, platform.cluster.kubernetes))
+    }
 }
 
 impl Containerd {
@@ -110,7 +124,8 @@ fn api_server_version(manifest: &str) -> Option<String> {
 }
 
 /// A new kubelet needs `kubeadm upgrade` and a drain first.
-pub(crate) fn check_version(step: &mut Step, Versions { node, cluster_version }: &Versions) -> Result {
+pub(crate) fn check_version(step: &mut Step, versions: &Versions) -> Result {
+    let (node, cluster_version) = &versions.resolve(step)?;
     if !exists(KUBELET_CONF) && !exists(API_SERVER_MANIFEST) {
         return Ok(());
     }
@@ -139,10 +154,11 @@ pub(crate) fn missing_kubernetes(step: &Step, version: &str) -> Vec<&'static str
 }
 
 pub(crate) fn install_kubernetes(step: &mut Step, versions: &Versions) -> Result {
-    let version = parse_version(&versions.node)?;
+    let (wanted, _) = versions.resolve(step)?;
+    let version = parse_version(&wanted)?;
     let _lock = step.lock()?;
     check_version(step, versions)?;
-    let missing = missing_kubernetes(step, &versions.node);
+    let missing = missing_kubernetes(step, &wanted);
     if step.is_apply() && !missing.is_empty() {
         let manager = refreshed_manager(step)?;
         install(
@@ -152,11 +168,7 @@ pub(crate) fn install_kubernetes(step: &mut Step, versions: &Versions) -> Result
         )?;
     }
     missing.iter().try_for_each(|name| {
-        step.report_change(
-            &format!("/usr/bin/{name}"),
-            Action::Create,
-            Some(format!("+{name} {}\n", versions.node)),
-        )
+        step.report_change(&format!("/usr/bin/{name}"), Action::Create, Some(format!("+{name} {wanted}\n")))
     })
 }
 

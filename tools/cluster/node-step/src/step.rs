@@ -19,8 +19,8 @@ pub(crate) const RUN_DIR: &str = "/run/bareplane";
 pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 pub(crate) const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
 pub(crate) const CA_CERTIFICATE: &str = "/etc/kubernetes/pki/ca.crt";
-/// The flows limit a step's time; this only keeps deadlines finite.
-pub(crate) const MAX_DURATION: Duration = Duration::from_hours(24);
+/// A step has no time limit; this only keeps deadlines finite.
+pub(crate) const MAX_DURATION: Duration = Duration::from_hours(365 * 24);
 /// The flow in whose name findings and history are written.
 const FLOW: &str = "cluster-up";
 const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
@@ -62,6 +62,8 @@ pub(crate) struct Step<'a> {
     pub(crate) dir: String,
     /// The text of the platform document, if there is one.
     document: Option<String>,
+    /// This host's name in the document.
+    pub(crate) host: String,
     /// The target of the records.
     pub(crate) target: String,
     pub(crate) search_path: SearchPath,
@@ -85,11 +87,12 @@ impl<'a> Step<'a> {
             search_path.0.insert(0, commands.clone());
         }
         let path = format!("{}/platform.yaml", args.dir);
-        let input = exists(&path).then(|| Input::File(path.into()));
+        let input = args.document.clone().or_else(|| exists(&path).then(|| Input::File(path.into())));
         Ok(Self {
             out,
             dir: args.dir.trim_end_matches('/').to_owned(),
             document: input.map(|input| input.read_text(MAX_DOCUMENT_BYTES)).transpose()?,
+            host: cli::host_name(args.host.as_deref())?,
             mode: Mode::Plan,
             target: cli::host_name(None)?,
             search_path,
@@ -120,19 +123,26 @@ impl<'a> Step<'a> {
 
     /// Returns the text of the platform document, for another command's standard input.
     pub(crate) fn document(&self) -> cli::Result<&str> {
-        let missing = || Error::invalid(format!("reading {}/platform.yaml", self.dir), "no such file");
+        let missing = || {
+            Error::invalid(format!("reading {}/platform.yaml", self.dir), "no such file")
+                .hint("give the platform document with --document")
+        };
         self.document.as_deref().ok_or_else(missing)
+    }
+
+    pub(crate) fn required_platform(&self) -> cli::Result<Platform> {
+        let text = self.document()?;
+        let retry = |problems| {
+            typography::normalize_document(text).map_or(Err(problems), |text| platform::parse(&text))
+        };
+        platform::parse(text)
+            .or_else(retry)
+            .map_err(|problems| Error::invalid_all("reading the platform document", problems))
     }
 
     /// Returns the platform document, if there is one.
     pub(crate) fn platform(&self) -> cli::Result<Option<Platform>> {
-        let parse = |text: &str| {
-            platform::parse(text).or_else(|problems| {
-                typography::normalize_document(text).map_or(Err(problems), |text| platform::parse(&text))
-            })
-        };
-        let platform = self.document.as_deref().map(parse).transpose();
-        platform.map_err(|problems| Error::invalid_all("reading the platform document", problems))
+        self.document.as_ref().map(|_| self.required_platform()).transpose()
     }
 
     /// Takes the node's lock, unless this is a plan.

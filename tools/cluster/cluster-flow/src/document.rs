@@ -1,0 +1,45 @@
+//! A run's snapshot of the platform document.
+
+use std::path::{Path, PathBuf};
+
+use cli::{Context, Input};
+use platform::Platform;
+
+pub(crate) struct Document {
+    /// The user's file. The run does not read it again.
+    pub(crate) path: String,
+    /// The directory to which the document's paths are relative.
+    directory: PathBuf,
+    pub(crate) text: String,
+    /// The text that the hosts get.
+    pub(crate) host_text: String,
+    /// The content, with resolved paths.
+    pub(crate) platform: Platform,
+}
+
+impl Document {
+    pub(crate) fn read(path: &Path) -> cli::Result<Self> {
+        let (mut platform, text) = Input::File(path.to_owned())
+            .parse_document(|text| platform::parse(text).map(|platform| (platform, text.to_owned())))?;
+        let has_values = platform.addons.iter().any(|addon| !addon.values.is_empty());
+        let host_text = if has_values { without_addons(platform.clone())? } else { text.clone() };
+        let mut directory = std::path::absolute(path).context("locating the document")?;
+        directory.pop();
+        platform.resolve_paths(&directory);
+        Ok(Self { path: path.display().to_string(), directory, text, host_text, platform })
+    }
+
+    pub(crate) fn resolve(&self, path: &str) -> String {
+        self.directory.join(path).display().to_string()
+    }
+}
+
+/// A chart's values may hold passwords. The hosts need only the add-ons' listeners, which parsing has added to
+/// `load_balancing`.
+fn without_addons(mut platform: Platform) -> cli::Result<String> {
+    platform.addons.clear();
+    if let Some(plugin) = &mut platform.cluster.other_cni {
+        plugin.addon = None;
+    }
+    serde_json::to_string(&platform).invalid("printing the document")
+}

@@ -1,0 +1,68 @@
+//! The flows. Each has its options, and a function that runs its list of parts.
+
+mod backup;
+mod bundle;
+mod kubeconfig;
+mod reboot;
+mod renew;
+mod reset;
+mod restore;
+mod up;
+
+use std::rc::Rc;
+
+use clap::ValueEnum;
+
+use crate::options::Options;
+use crate::run::{Outcome, Run};
+use crate::system::System;
+
+#[derive(Clone, Copy, ValueEnum)]
+#[expect(clippy::enum_variant_names, reason = "the names of the flows")]
+pub(crate) enum FlowName {
+    ClusterBackup,
+    ClusterBundle,
+    ClusterKubeconfig,
+    ClusterReboot,
+    ClusterRenew,
+    ClusterReset,
+    ClusterRestore,
+    ClusterUp,
+}
+
+impl FlowName {
+    /// Runs the flow with these arguments, and returns its exit status.
+    pub(crate) fn run(self, words: &[String], system: Rc<dyn System>) -> cli::Result<u8> {
+        match self {
+            Self::ClusterBackup => self.start(backup::run, words, system),
+            Self::ClusterBundle => self.start(bundle::run, words, system),
+            Self::ClusterKubeconfig => self.start(kubeconfig::run, words, system),
+            Self::ClusterReboot => self.start(reboot::run, words, system),
+            Self::ClusterRenew => self.start(renew::run, words, system),
+            Self::ClusterReset => self.start(reset::run, words, system),
+            Self::ClusterRestore => self.start(restore::run, words, system),
+            Self::ClusterUp => self.start(up::run, words, system),
+        }
+    }
+
+    fn start<A: clap::Args>(
+        self,
+        flow: fn(&mut Run, A) -> Outcome,
+        words: &[String],
+        system: Rc<dyn System>,
+    ) -> cli::Result<u8> {
+        let name = self.to_possible_value().unwrap_or_default().get_name().to_owned();
+        let (options, args) = Options::parse(&name, words)?;
+        let mut run = Run::start(&name, options, system)?;
+        let outcome = flow(&mut run, args);
+        Ok(run.finish(&outcome))
+    }
+}
+
+fn require_control_plane(run: &mut Run) -> Outcome {
+    if run.selected().control_planes().is_empty() {
+        let expression = run.options.select.clone().unwrap_or_default();
+        return run.refuse(2, format!("no control plane matches --select {expression}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,203 @@
+//! cluster-renew: repairs expired certificates at once, and renews the others in a roll.
+
+use records::{Severity, Status};
+
+use crate::hosts::Hosts;
+use crate::part::{Part, Parts};
+use crate::remote::{Arg, Remote};
+use crate::reply::{Outline, Reply};
+use crate::roll::Roll;
+use crate::run::{Outcome, Run, Verb};
+use crate::verification::Traffic;
+
+const PARTS: &Parts<Renewal> = &[&Repair, &Renew, &Verify, &Traffic];
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    #[arg(long, value_parser = parse_time)]
+    within: Option<String>,
+}
+
+fn parse_time(time: &str) -> Result<String, &'static str> {
+    let time = time.replace(' ', "");
+    time.parse::<cli::Duration>().map(|_| time.clone()).map_err(|_| "expected a time such as 30d")
+}
+
+struct Renewal {
+    within: Option<String>,
+    /// The plan for the certificates that have expired.
+    expired: Reply,
+}
+
+pub(super) fn run(run: &mut Run, Args { within }: Args) -> Outcome {
+    run.give_notice("renew all certificates, and restart the control planes and kubelets of")?;
+    run.announce_preflight("check", PARTS);
+    run.log_in_and_lock()?;
+    run.report_missing()?;
+    if !run.is_running() {
+        return run.refuse(1, "no control plane has joined a cluster");
+    }
+    let expired = run.query(&run.selected().joined(), &repair_command(Verb::Plan))?;
+    run.run_parts(&mut Renewal { within, expired }, PARTS)
+}
+
+fn repair_command(verb: Verb) -> Remote {
+    Remote::command("kubeadm-renew", verb).arg("--only-expired").for_host()
+}
+
+impl Renewal {
+    fn command(&self, verb: Verb) -> Remote {
+        Remote::command("kubeadm-renew", verb)
+            .args(self.within.iter().flat_map(|time| ["--within", time]))
+            .for_host()
+    }
+
+    fn roll(&self, run: &mut Run, hosts: &Hosts, verb: Verb) -> Outcome {
+        let mut roll = Roll::new("renew", self.command(Verb::Apply));
+        if self.within.is_some() {
+            roll = roll.options(&["--check", &run.check_line(&self.command(Verb::Plan))]);
+        }
+        run.roll(verb, hosts, &roll)
+    }
+
+    fn expired_hosts(&self, run: &Run) -> Hosts {
+        let names: Vec<_> =
+            self.expired.without("ssh-result").iter().filter_map(|line| Outline::parse(line).host).collect();
+        run.hosts().named(names.iter().map(String::as_str))
+    }
+}
+
+struct Repair;
+
+/// A kubelet that cannot renew its own certificate.
+struct LockedOut {
+    host: String,
+    node: String,
+}
+
+impl Part<Renewal> for Repair {
+    type Checked = Vec<LockedOut>;
+
+    fn name(&self) -> &'static str {
+        "repair"
+    }
+
+    /// The plan of the renewal includes the repairs.
+    fn is_needed(&self, run: &Run) -> bool {
+        !run.is_plan()
+    }
+
+    fn hosts(&self, run: &Run, renewal: &Renewal) -> Hosts {
+        renewal.expired_hosts(run)
+    }
+
+    fn preflight(&self, _: &mut Run, renewal: &mut Renewal, _: &Hosts) -> Outcome<Vec<LockedOut>> {
+        let findings =
+            renewal.expired.findings()?.into_iter().filter(|finding| finding.check == "kubelet-locked-out");
+        Ok(findings
+            .map(|finding| LockedOut { host: finding.host().to_owned(), node: finding.inner.target })
+            .collect())
+    }
+
+    fn plan(&self, _: &mut Run, _: &mut Renewal, _: &Hosts, _: Vec<LockedOut>) -> Outcome {
+        Ok(())
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Renewal, hosts: &Hosts, locked_out: Vec<LockedOut>) -> Outcome {
+        // etcd needs its quorum to become ready, so the control planes are repaired together.
+        let others = hosts.without(&hosts.named(locked_out.iter().map(|kubelet| kubelet.host.as_str())));
+        run.step(&others, &repair_command(Verb::Apply))?;
+        for LockedOut { host, node } in &locked_out {
+            let issue = Remote::command("kubeadm-renew", "issue")
+                .args(["--for", host])
+                .arg(Arg::literal(&format!("--node-name={node}")));
+            let credentials = run.output(&run.seed(), &issue.for_host())?;
+            let command = repair_command(Verb::Apply).args(["--kubelet-credentials", "-"]);
+            run.step(
+                &hosts.named([host.as_str()]),
+                &command.stdin(run.work.write("kubelet.pem", credentials)?),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+struct Renew;
+
+impl Part<Renewal> for Renew {
+    /// The records of the nodes' plans.
+    type Checked = Vec<String>;
+
+    fn name(&self) -> &'static str {
+        "renew"
+    }
+
+    fn hosts(&self, run: &Run, _: &Renewal) -> Hosts {
+        run.selected().joined()
+    }
+
+    fn preflight(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts) -> Outcome<Vec<String>> {
+        let reply = run.query(hosts, &renewal.command(Verb::Plan))?;
+        let findings = reply.findings()?.into_iter();
+        run.findings.differences.extend(findings.filter(|finding| finding.severity == Severity::Critical));
+        Ok(reply.without("ssh-result"))
+    }
+
+    fn plan(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts, records: Vec<String>) -> Outcome {
+        let may_be_down = !renewal.expired_hosts(run).is_empty();
+        // Otherwise the roll's check prints them.
+        if renewal.within.is_none() || may_be_down {
+            run.report.lines(records);
+            run.findings.is_unresolved = true;
+        }
+        if may_be_down { Ok(()) } else { renewal.roll(run, hosts, Verb::Plan) }
+    }
+
+    fn apply(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts, _: Vec<String>) -> Outcome {
+        renewal.roll(run, hosts, Verb::Apply)
+    }
+}
+
+struct Verify;
+
+impl Part<Renewal> for Verify {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        "verify"
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        !run.is_plan()
+    }
+
+    fn hosts(&self, run: &Run, _: &Renewal) -> Hosts {
+        run.selected().joined()
+    }
+
+    fn preflight(&self, run: &mut Run, _: &mut Renewal, _: &Hosts) -> Outcome {
+        if run.options.commands.is_none() {
+            run.require_programs(&["cert-expiry"])?;
+        }
+        Ok(())
+    }
+
+    fn plan(&self, _: &mut Run, _: &mut Renewal, _: &Hosts, (): ()) -> Outcome {
+        Ok(())
+    }
+
+    fn apply(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts, (): ()) -> Outcome {
+        let limits = ["--warn", renewal.within.as_deref().unwrap_or("30d"), "--crit", "1s"];
+        let scan = Remote::command("cert-expiry", "scan").args(limits).arg("--platform").arg(Arg::document());
+        let mut findings = run.query(hosts, &scan)?.findings()?;
+        // The kubelet rotates its client certificate in time, or else kubeadm-renew would have renewed it.
+        findings.retain(|finding| {
+            let is_rotated = ["/kubelet-client-current.pem", "/kubelet.conf"]
+                .iter()
+                .any(|name| finding.target.ends_with(name));
+            finding.status != Status::NotApplicable && !(finding.status == Status::Warn && is_rotated)
+        });
+        run.report_unresolved(&findings);
+        Ok(())
+    }
+}

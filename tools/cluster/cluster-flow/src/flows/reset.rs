@@ -1,0 +1,223 @@
+//! cluster-reset: takes nodes out of the cluster, or destroys it.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::hosts::Hosts;
+use crate::options::{flag, usage_error};
+use crate::part::{ListedPart, Part, Parts};
+use crate::remote::{ADMIN_CONF, Arg, Negative, Remote};
+use crate::reply::Outline;
+use crate::run::{Outcome, Run, Stop, Verb};
+
+const DESTRUCTION: &Parts<()> = &[
+    &Wipe { name: "workers", hosts: Hosts::workers, step: "reset" },
+    &Wipe { name: "control planes", hosts: Hosts::control_planes, step: "reset" },
+    &Wipe { name: "balancers", hosts: Hosts::balancers, step: "stop-balancer" },
+];
+const ETCD_LOGIN: [&str; 3] = [
+    "--ca=/etc/kubernetes/pki/etcd/ca.crt",
+    "--cert=/etc/kubernetes/pki/etcd/healthcheck-client.crt",
+    "--key=/etc/kubernetes/pki/etcd/healthcheck-client.key",
+];
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    #[arg(long)]
+    destroy: Option<String>,
+    #[arg(long)]
+    force: bool,
+}
+
+/// The record of the step `identify`. The cluster's name is known only on control planes.
+#[derive(Deserialize)]
+struct Identity {
+    host: String,
+    cluster: String,
+    ca: String,
+}
+
+pub(super) fn run(run: &mut Run, Args { destroy, force }: Args) -> Outcome {
+    match (destroy, run.options.select.clone()) {
+        (Some(name), None) if name == run.cluster() => {
+            run.lock()?;
+            identify(run, &run.hosts())?;
+            run.run_parts(&mut (), DESTRUCTION)
+        }
+        (Some(name), None) => {
+            run.refuse(2, format!("the document describes the cluster {}, not {name}", run.cluster()))
+        }
+        (None, Some(expression)) => remove_nodes(run, &expression, force),
+        _ => Err(usage_error(&run.flow, "give either --select or --destroy").into()),
+    }
+}
+
+fn remove_nodes(run: &mut Run, expression: &str, force: bool) -> Outcome {
+    let leaving = run.selected().nodes();
+    let staying = run.hosts().control_planes().without(&leaving);
+    let hint = format!("to delete the cluster, use --destroy {}", run.cluster());
+    if leaving.is_empty() {
+        return run.refuse(2, format!("--select {expression} matches no control plane or worker"));
+    }
+    if staying.is_empty() {
+        return run.refuse(2, format!("no control plane would remain; {hint}"));
+    }
+    run.lock()?;
+    let first_member = identify(run, &run.hosts().named(leaving.names().chain(staying.names())))?;
+    let operator = staying.named(first_member.as_deref());
+    if operator.is_empty() {
+        return run.refuse(1, format!("no other control plane has joined; {hint}"));
+    }
+    // Workers go first: their pods need a working control plane to move.
+    let (workers, planes) = (leaving.workers(), leaving.control_planes());
+    let parts: Vec<_> = workers.names().chain(planes.names()).map(Leave).collect();
+    let parts: Vec<_> = parts.iter().map(|part| part as &dyn ListedPart<_>).collect();
+    run.run_parts(&mut Removal { operator, force }, &parts)
+}
+
+/// Refuses hosts with another cluster's name or CA. Returns the control plane whose CA counts; one that stays if possible.
+fn identify(run: &mut Run, hosts: &Hosts) -> Outcome<Option<String>> {
+    let mut identities: Vec<Identity> =
+        run.query(hosts, &Remote::standalone_step("identify"))?.records("node-identity")?;
+    let ranks: BTreeMap<_, _> =
+        hosts.iter().enumerate().map(|(index, host)| (host.name(), (host.is_selected, index))).collect();
+    identities
+        .sort_by_key(|identity| (identity.cluster.is_empty(), ranks.get(identity.host.as_str()).copied()));
+    let ca =
+        identities.iter().map(|identity| identity.ca.as_str()).find(|ca| !ca.is_empty()).unwrap_or_default();
+    let cluster = run.cluster();
+    for identity in &identities {
+        let pairs = [(identity.cluster.as_str(), cluster.as_str()), (&identity.ca, ca)];
+        if let Some((current, want)) =
+            pairs.into_iter().find(|(current, want)| !current.is_empty() && current != want)
+        {
+            let finding = run.finding(
+                &identity.host,
+                "membership",
+                "this host belongs to another cluster",
+                "correct the document",
+            );
+            run.findings.forbid(finding.with_values(Some(current), Some(want)));
+        }
+    }
+    run.report_differences()?;
+    Ok(identities.into_iter().find(|identity| !identity.cluster.is_empty()).map(|identity| identity.host))
+}
+
+/// Runs a step of node-step on all hosts of a kind at once.
+struct Wipe {
+    name: &'static str,
+    hosts: fn(&Hosts) -> Hosts,
+    step: &'static str,
+}
+
+impl Part<()> for Wipe {
+    type Checked = ();
+
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn hosts(&self, run: &Run, (): &()) -> Hosts {
+        (self.hosts)(&run.hosts())
+    }
+
+    fn preflight(&self, _: &mut Run, (): &mut (), _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, (): &mut (), hosts: &Hosts, (): ()) -> Outcome {
+        run.step(hosts, &Remote::standalone_step(self.step).arg(Verb::Plan))
+    }
+
+    fn apply(&self, run: &mut Run, (): &mut (), hosts: &Hosts, (): ()) -> Outcome {
+        run.step(hosts, &Remote::standalone_step(self.step).arg(Verb::Apply))
+    }
+}
+
+struct Removal {
+    /// The control plane that stays, and removes the others.
+    operator: Hosts,
+    force: bool,
+}
+
+impl Removal {
+    /// Runs node-replace, and returns its records without the next steps, which are this flow's own.
+    fn node_replace(&self, run: &mut Run, verb: Verb, node: &str) -> Outcome<Vec<String>> {
+        let command = Remote::command("node-replace", verb)
+            .args(["--node", node, "--start-over", "--kubeconfig", ADMIN_CONF])
+            .args(flag("force", self.force))
+            .args(ETCD_LOGIN)
+            .arg(Arg::document());
+        let reply = run.try_on(
+            &self.operator,
+            &command,
+            if verb == Verb::Plan { Negative::Answer } else { Negative::Failure },
+        )?;
+        let records = reply.without("next-step");
+        let status =
+            reply.status.max(records.iter().any(|line| Outline::parse(line).is_failed_step()).into());
+        if status == 0 {
+            return Ok(records);
+        }
+        run.report.lines(records);
+        Err(Stop::Status(status))
+    }
+}
+
+/// Takes the node with this name out of the cluster, and resets it.
+struct Leave<'a>(&'a str);
+
+impl Part<Removal> for Leave<'_> {
+    /// Whether the cluster can do without a node depends on those before it, so each is checked in its turn.
+    type Checked = ();
+
+    fn name(&self) -> &str {
+        self.0
+    }
+
+    fn hosts(&self, run: &Run, _: &Removal) -> Hosts {
+        run.hosts().named([self.0])
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Removal, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, removal: &mut Removal, host: &Hosts, (): ()) -> Outcome {
+        let records = removal.node_replace(run, Verb::Plan, self.0)?;
+        run.findings.is_unresolved |= !records.is_empty();
+        run.report.lines(records);
+        reset(run, host, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, removal: &mut Removal, host: &Hosts, (): ()) -> Outcome {
+        removal.node_replace(run, Verb::Plan, self.0)?;
+        // An API server fails as soon as its etcd member is removed, before a health check can notice.
+        let balancers =
+            if host.control_planes().is_empty() { Hosts::default() } else { run.hosts().balancers() };
+        let socket = Arg::literal(
+            run.platform().load_balancing.as_ref().map_or("", |settings| &settings.stats_socket),
+        );
+        let set_state = |state| {
+            Remote::command("lb-stats", state)
+                .args([&format!("apiservers/{}", self.0), "--socket"])
+                .arg(socket.clone())
+        };
+        run.on_exit = Some((balancers.clone(), set_state("ready")));
+        run.query(&balancers, &set_state("drain"))?;
+        let records = removal.node_replace(run, Verb::Apply, self.0)?;
+        run.report.lines(records);
+        reset(run, host, Verb::Apply)?;
+        let reply = run.try_on(&balancers, &set_state("ready"), Negative::Finding)?;
+        run.on_exit = None;
+        if reply.status == 0 { Ok(()) } else { run.stop_with(&reply) }
+    }
+}
+
+fn reset(run: &mut Run, host: &Hosts, verb: Verb) -> Outcome {
+    // haproxy on the same host verifies the API servers with the CA certificate.
+    let keep = (!host.balancers().is_empty()).then_some("keep-ca");
+    run.step(host, &Remote::standalone_step("reset").arg(verb).args(keep))
+}

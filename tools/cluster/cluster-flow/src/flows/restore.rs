@@ -1,0 +1,210 @@
+//! cluster-restore: restores etcd on all control planes together, one phase after the other.
+
+use std::fs::File;
+use std::io::Read;
+
+use cli::Context;
+use serde::Deserialize;
+
+use super::backup::Verification;
+use crate::hosts::Hosts;
+use crate::options::{flag, option};
+use crate::part::{Part, Parts};
+use crate::remote::{Arg, HostFile, Remote};
+use crate::reply::{Outline, Reply};
+use crate::roll::Roll;
+use crate::run::{Outcome, Run, Stop};
+
+const PARTS: &Parts<Restore> = &[
+    &Phase {
+        name: "prepare",
+        hosts: Hosts::control_planes,
+        work: |run, restore, hosts| restore.reach(run, hosts, "prepared"),
+    },
+    &Phase {
+        name: "stop",
+        hosts: Hosts::control_planes,
+        work: |run, restore, hosts| restore.reach(run, hosts, "stopped"),
+    },
+    &Phase {
+        name: "start",
+        hosts: Hosts::control_planes,
+        work: |run, restore, hosts| restore.reach(run, hosts, "started"),
+    },
+    &Phase { name: "kubelets", hosts: |hosts| hosts.joined().workers(), work: restart_kubelets },
+    &Phase { name: "verify", hosts: Hosts::control_planes, work: finish },
+];
+/// ssh-fan holds its input in memory.
+const CHUNK_BYTES: u64 = 128 << 20;
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    #[arg(long)]
+    from: String,
+    #[arg(long)]
+    etcdutl: Option<String>,
+    #[arg(long)]
+    force: bool,
+}
+
+#[derive(Deserialize)]
+struct Member {
+    is_set_up: bool,
+}
+
+/// A restore whose backup is on the control planes, and which kubeadm-restore has accepted there.
+struct Restore {
+    args: Args,
+    /// The control planes' records, for each other.
+    members: HostFile,
+    plan: Reply,
+}
+
+pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
+    verify_backup(run, &args.from)?;
+    // The restore depends on no balancer.
+    run.inventory.iter_mut().for_each(|host| host.is_selected &= host.is_node());
+    super::require_control_plane(run)?;
+    run.announce_preflight("check", PARTS);
+    run.log_in_and_lock()?;
+    run.report_missing()?;
+    let mut restore = Restore::check(run, args)?;
+    let is_due = !run.is_plan() && !restore.plan.changes()?.is_empty();
+    if is_due {
+        run.run_parts(&mut restore, PARTS)?;
+    }
+    let mut remaining = restore.plan.without("ssh-result");
+    remaining.retain(|line| match Outline::parse(line).record.as_str() {
+        "next-step" => true,
+        "finding" => false,
+        _ => !is_due,
+    });
+    run.findings.is_unresolved |= !remaining.is_empty();
+    run.report.lines(remaining);
+    Ok(())
+}
+
+fn verify_backup(run: &mut Run, path: &str) -> Outcome {
+    let reply = run.try_local(&["etcd-check", "verify", "--", path])?;
+    match reply.status {
+        0 => Ok(()),
+        1 => {
+            let verification: Verification = serde_json::from_str(&reply.text).unwrap_or_default();
+            run.refuse(2, format!("{path}: {}", verification.error_text.unwrap_or_default()))
+        }
+        _ => Err(Stop::Status(2)),
+    }
+}
+
+fn send_backup(run: &mut Run, hosts: &Hosts, path: &str) -> Outcome {
+    let script = r#"mkdir -p -m 0700 "$0" && umask 077 && cat >>"$0/backup" || exit 3"#;
+    let append = Remote::system("sh").args(["-c", script, &run.host_dirs.disk_path()]).timeout("1h");
+    run.create_host_dirs(hosts)?;
+    let context = format!("reading {path}");
+    let file = File::open(path).context(&context)?;
+    loop {
+        let mut chunk = Vec::new();
+        if (&file).take(CHUNK_BYTES).read_to_end(&mut chunk).context(&context)? == 0 {
+            return Ok(());
+        }
+        run.step(hosts, &append.clone().stdin(run.work.write("chunk", chunk)?))?;
+    }
+}
+
+/// Returns a command whose records keep the document's order.
+fn kubeadm_restore(run: &Run, subcommand: &str) -> Remote {
+    let backup = format!("{}/backup", run.host_dirs.disk_path());
+    Remote::command("kubeadm-restore", subcommand)
+        .args(["--from", &backup])
+        .for_host()
+        .timeout("20m")
+        .fan_options(&["--ordered"])
+}
+
+impl Restore {
+    fn check(run: &mut Run, args: Args) -> Outcome<Self> {
+        let planes = run.selected().control_planes();
+        send_backup(run, &planes, &args.from)?;
+        let status = run.query(&planes, &kubeadm_restore(run, "status"))?;
+        // If all disks are new, cluster-up has to follow.
+        run.findings.is_unresolved |=
+            !status.records::<Member>("etcd-restore")?.iter().any(|member| member.is_set_up);
+        let members = run.stage("members.ndjson", &status.text)?;
+        let command = kubeadm_restore(run, "plan").arg(Arg::File("--members=", members.clone()));
+        let plan = run.query(&planes, &command.args(flag("force", args.force)))?;
+        run.findings.differences.extend(plan.findings()?);
+        run.report_differences()?;
+        for name in run.inventory.control_planes().without(&planes).names() {
+            let advice = "run `kubeadm reset` on it before it is connected again, then cluster-up";
+            run.report.message(format!("{name} is left out, and has the old data: {advice}"));
+        }
+        Ok(Self { args, members, plan })
+    }
+
+    /// Returns when all control planes have reached a phase of kubeadm-restore.
+    fn reach(&self, run: &mut Run, hosts: &Hosts, phase: &str) -> Outcome {
+        let command = kubeadm_restore(run, "apply")
+            .args(["--until", phase])
+            .arg(Arg::File("--members=", self.members.clone()))
+            .args(flag("force", self.args.force))
+            .args(option("etcdutl", self.args.etcdutl.as_ref()));
+        run.step(hosts, &command)
+    }
+}
+
+fn restart_kubelets(run: &mut Run, _: &Restore, hosts: &Hosts) -> Outcome {
+    run.step(hosts, &Remote::system("systemctl").args(["restart", "kubelet"]))
+}
+
+/// A roll that was cut short may have left a control plane out of haproxy.
+fn finish(run: &mut Run, restore: &Restore, hosts: &Hosts) -> Outcome {
+    if run.may_have_unfinished_roll() {
+        let call = |run: &mut Run, subcommand| {
+            run.attempt(|run| run.node_roll(subcommand, &run.selected(), &Roll::default()))
+        };
+        if call(run, "status")?.0 != Ok(0) {
+            let (result, lines) = call(run, "abort")?;
+            run.report.replay(&lines);
+            if result != Ok(0) {
+                run.findings.is_unresolved = true;
+                run.report.message("a roll may be unfinished: see `node-roll status`");
+            }
+        }
+    }
+    restore.reach(run, hosts, "finished")
+}
+
+/// A phase that all hosts finish before the next begins. One preflight and plan, [`Restore::check`], covers all phases.
+struct Phase {
+    name: &'static str,
+    hosts: fn(&Hosts) -> Hosts,
+    work: fn(&mut Run, &Restore, &Hosts) -> Outcome,
+}
+
+impl Part<Restore> for Phase {
+    type Checked = ();
+
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        !run.is_plan()
+    }
+
+    fn hosts(&self, run: &Run, _: &Restore) -> Hosts {
+        (self.hosts)(&run.selected())
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Restore, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, _: &mut Run, _: &mut Restore, _: &Hosts, (): ()) -> Outcome {
+        Ok(())
+    }
+
+    fn apply(&self, run: &mut Run, restore: &mut Restore, hosts: &Hosts, (): ()) -> Outcome {
+        (self.work)(run, restore, hosts)
+    }
+}

@@ -1,0 +1,176 @@
+//! Fetches and renders the files of add-ons, and installs them from the seed. No other host gets them.
+
+use std::fs;
+use std::path::Path;
+use std::rc::Rc;
+
+use platform::Addon;
+use serde_json::Value;
+
+use super::catalog::Renderer;
+use super::sections::read_login_files;
+use super::sources::{Download, cluster_download};
+use crate::hosts::Hosts;
+use crate::part::Commands;
+use crate::remote::{HostFile, Remote};
+use crate::run::{Outcome, Run, Verb};
+
+/// An add-on that is ready to be installed or removed.
+pub(super) struct StagedAddon {
+    name: String,
+    namespace: String,
+    timeout_s: u32,
+    /// `None` if it is to be removed.
+    files: Option<Vec<HostFile>>,
+    may_need_helm: bool,
+}
+
+fn is_remote(addon: &Addon) -> bool {
+    addon.repo.is_some()
+        || addon.chart.as_ref().is_some_and(|chart| chart.starts_with("oci://"))
+        || addon.manifest.as_ref().is_some_and(|manifest| manifest.starts_with("https://"))
+}
+
+pub(super) fn commands(addons: &[Addon]) -> Commands {
+    let installed = || addons.iter().filter(|addon| !addon.remove);
+    Commands::default()
+        .locally_if(installed().any(|addon| addon.chart.is_some()), &["helm"])
+        .locally_if(installed().any(is_remote), &["cluster-download"])
+}
+
+/// Fetches the add-ons and reads their secrets. Each that fails is a local problem.
+pub(super) fn stage(run: &mut Run, addons: &[Addon]) -> Outcome<Vec<StagedAddon>> {
+    let mut downloads = Vec::new();
+    if addons.iter().any(|addon| !addon.remove && is_remote(addon)) {
+        let (status, files) =
+            cluster_download(run, "addons", &[format!("--out={}", run.work.path("addon-downloads"))])?;
+        // A wrong checksum is an error of the document.
+        run.findings.add_local_status(if status == 1 { 2 } else { status });
+        downloads = files;
+    }
+    let stage_one = |addon: &Addon| {
+        Ok(StagedAddon {
+            name: addon.name.clone(),
+            namespace: addon.namespace.clone().unwrap_or_else(|| "default".into()),
+            timeout_s: addon.timeout_s,
+            files: (!addon.remove).then(|| stage_files(run, addon, &downloads)).transpose()?,
+            may_need_helm: addon.chart.is_some() || addon.remove,
+        })
+    };
+    addons.iter().map(stage_one).collect()
+}
+
+fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) -> Outcome<Vec<HostFile>> {
+    let document = Rc::clone(&run.document);
+    let renderer = Renderer { platform: &document.platform, addon, read_login: read_login_files };
+    let prefix = format!("addons/{}", addon.name);
+    let path = match (
+        downloads.iter().find(|file| file.name == prefix),
+        addon.chart.as_ref().or(addon.manifest.as_ref()),
+    ) {
+        (Some(file), _) => file.path.clone(),
+        // The download has failed.
+        (None, _) if is_remote(addon) => return Ok(Vec::new()),
+        (None, Some(path)) => document.resolve(path),
+        (None, None) => return stage_json(run, &format!("{prefix}.yaml"), renderer.manifest()),
+    };
+    let content = match read_source(run, addon, &path)? {
+        Ok(content) => content,
+        Err(problem) => {
+            run.add_local_problem(problem);
+            return Ok(Vec::new());
+        }
+    };
+    if addon.chart.is_none() {
+        return Ok(vec![run.stage(&format!("{prefix}.yaml"), content)?]);
+    }
+    let mut files = stage_json(run, &format!("{prefix}.values"), renderer.values().map(sorted))?;
+    files.push(run.stage(&format!("{prefix}.tgz"), content)?);
+    Ok(files)
+}
+
+fn stage_json(run: &mut Run, name: &str, content: cli::Result<Value>) -> Outcome<Vec<HostFile>> {
+    let Some(content) = run.or_local_problem(content) else { return Ok(Vec::new()) };
+    Ok(vec![run.stage(name, format!("{content:#}\n"))?])
+}
+
+/// The hosts keep a digest of the values' text, so the order of keys in the document must not matter.
+fn sorted(mut value: Value) -> Value {
+    value.sort_all_objects();
+    value
+}
+
+/// Returns the manifest or the packaged chart, or else why it is not the add-on that the document names.
+fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u8>, String>> {
+    let (name, mut file) = (&addon.name, path.to_owned());
+    if Path::new(path).is_dir() {
+        let dir = run.work.create_dir(&format!("charts/{name}"))?;
+        let status = run.try_local(&["helm", "package", "--destination", &dir, "--", path])?.status;
+        let package = fs::read_dir(dir).ok().and_then(|mut files| files.next()?.ok()).filter(|_| status == 0);
+        let Some(package) = package else { return Ok(Err(format!("add-on {name} is not available"))) };
+        file = package.path().display().to_string();
+    }
+    let content = match fs::read(&file) {
+        Ok(content) => content,
+        Err(error) => return Ok(Err(format!("add-on {name} is not available: {file}: {error}"))),
+    };
+    if let Some(version) = addon.version.as_ref().filter(|_| addon.chart.is_some()) {
+        let metadata = run.try_local(&["helm", "show", "chart", &file])?.text;
+        let found = &yaml::parse(&metadata).map(|tree| tree.value.to_json()).unwrap_or_default()["version"];
+        let found = found.as_str().map_or_else(|| found.to_string(), str::to_owned);
+        if version.trim_start_matches('v') != found.trim_start_matches('v') {
+            return Ok(Err(format!("add-on {name}: the chart does not have the version {version}")));
+        }
+    }
+    let checksum = files::sha256_hex(&content);
+    if addon.sha256.as_ref().is_some_and(|wanted| *wanted != checksum) {
+        return Ok(Err(format!("add-on {name}: its sha256 is {checksum}, not that of the document")));
+    }
+    Ok(Ok(content))
+}
+
+impl StagedAddon {
+    /// Stages a manifest that a part has rendered. Without one, the add-on is removed.
+    pub(super) fn rendered(
+        run: &mut Run,
+        name: &str,
+        namespace: &str,
+        timeout_s: u32,
+        manifest: Option<String>,
+    ) -> Outcome<Self> {
+        let file = manifest.map(|text| run.stage(&format!("addons/{name}.yaml"), text)).transpose()?;
+        Ok(Self {
+            name: name.into(),
+            namespace: namespace.into(),
+            timeout_s,
+            files: file.map(|file| vec![file]),
+            may_need_helm: false,
+        })
+    }
+
+    pub(super) fn is_removed(&self) -> bool {
+        self.files.is_none()
+    }
+
+    /// Installs or removes the add-on, or plans that.
+    pub(super) fn converge(&self, run: &mut Run, seed: &Hosts, verb: Verb) -> Outcome {
+        if !run.has_cluster() {
+            if verb == Verb::Plan && !seed.is_empty() && !self.is_removed() {
+                run.plan_creation(&format!("add-on {}", self.name));
+            }
+            return Ok(());
+        }
+        run.send(seed, self.files.as_deref().unwrap_or_default())?;
+        if self.may_need_helm && run.system.find("helm").is_some() {
+            run.lend_programs(seed, &["helm"])?;
+        }
+        let action = if self.is_removed() { "remove" } else { "install" };
+        let command = Remote::node_step("addon", verb).args([
+            action,
+            &self.name,
+            &self.namespace,
+            &self.timeout_s.to_string(),
+        ]);
+        run.step(seed, &command.timeout(&format!("{}s", self.timeout_s * 2 + 300)))
+    }
+}

@@ -1,0 +1,288 @@
+//! Derives the values and manifests of the add-ons that the document selects by name.
+
+use std::net::IpAddr;
+
+use data_encoding::BASE64;
+use platform::{Addon, Listener, Login, METALLB_POOL, Platform, Role, host_and_port};
+use serde_json::{Map, Value, json};
+
+const ELASTIC_VERSION: &str = "8.19.6";
+/// The annotation with the condition for which node-step waits.
+const WAIT_FOR: &str = "bareplane/wait-for";
+
+/// Returns the resources of a container that carries traffic. Without requests, any busy pod would starve it.
+fn reserved(cpu: &str) -> Value {
+    json!({"requests": {"cpu": cpu, "memory": "128Mi"}})
+}
+
+/// Returns the secret and the CA of a login; each is empty if there is none.
+pub(crate) type LoginReader = fn(&Login) -> cli::Result<[String; 2]>;
+
+pub(crate) struct Renderer<'a> {
+    pub(crate) platform: &'a Platform,
+    pub(crate) addon: &'a Addon,
+    pub(crate) read_login: LoginReader,
+}
+
+impl Renderer<'_> {
+    /// Returns a chart's values: the document's, over those that follow from the platform.
+    pub(crate) fn values(&self) -> cli::Result<Value> {
+        let mut values = match self.addon.name.as_str() {
+            _ if !self.addon.is_built_in => json!({}),
+            "traefik" => self.traefik(),
+            "argocd" => self.argocd()?,
+            "local-path" => {
+                let image = self.platform.busybox_image();
+                let (repository, tag) = image.rsplit_once(':').unwrap_or_default();
+                json!({"storageClass": {"defaultClass": true}, "helperImage": {"repository": repository, "tag": tag}})
+            }
+            // Layer 2 needs no routing daemon.
+            "metallb" => json!({"speaker": {"frr": {"enabled": false}, "resources": reserved("100m")}}),
+            _ => json!({}),
+        };
+        merge(&mut values, json!(self.addon.values));
+        Ok(values)
+    }
+
+    /// Returns the manifest of an add-on that has no chart.
+    pub(crate) fn manifest(&self) -> cli::Result<Value> {
+        let items = match self.addon.name.as_str() {
+            METALLB_POOL => self.address_pool(),
+            "elastic" => self.elastic()?,
+            _ => self.kafka(),
+        };
+        Ok(json!({"apiVersion": "v1", "kind": "List", "items": items}))
+    }
+
+    fn listener(&self, name: &str) -> Option<Listener> {
+        self.platform.addon_listeners().into_iter().find(|listener| listener.name == name)
+    }
+
+    fn login(&self, name: &str) -> Login {
+        self.platform.logins.get(name).cloned().unwrap_or_default()
+    }
+
+    fn setting(&self, key: &str, default: &str) -> Value {
+        self.addon.values.get(key).cloned().unwrap_or_else(|| default.into())
+    }
+
+    fn memory(&self) -> Value {
+        let memory = json!({"memory": self.setting("memory", "2Gi")});
+        json!({"requests": memory, "limits": memory})
+    }
+
+    fn traefik(&self) -> Value {
+        let network = &self.platform.network;
+        let workers = self.platform.with_role(Role::Worker).flat_map(platform::Host::addresses);
+        let address = network.vips.iter().copied().chain(workers).next();
+        // Behind a NodePort Service an Ingress gets no address, and Argo CD waits for one for ever.
+        let ingress = json!({"publishedService": {"enabled": false}, "ingressEndpoint": {"ip": address}});
+        let mut values = json!({"deployment": {"kind": "DaemonSet"}, "global": {"checkNewVersion": false},
+            "service": {"spec": {"type": "NodePort"}}, "providers": {"kubernetesIngress": ingress}});
+        values["resources"] = reserved("250m");
+        for (port, name) in [("web", "http"), ("websecure", "https")] {
+            let Some(listener) = self.listener(name) else { continue };
+            // A pod that is replaced serves until every kube-proxy has dropped it.
+            values["ports"][port] = json!({"nodePort": listener.node_port, "transport": {"lifeCycle": {"requestAcceptGraceTimeout": "5s"}}});
+            if listener.proxy_protocol {
+                // Otherwise kube-proxy would replace the balancer's address.
+                values["service"]["spec"]["externalTrafficPolicy"] = "Local".into();
+                let balancers = self.platform.balancers().flat_map(platform::Host::addresses);
+                values["ports"][port]["proxyProtocol"]["trustedIPs"] = json!(balancers.collect::<Vec<_>>());
+            }
+        }
+        values
+    }
+
+    fn argocd(&self) -> cli::Result<Value> {
+        let endpoints = &self.platform.endpoints;
+        let mut values = json!({});
+        if let Some(url) = &endpoints.charts {
+            let login = self.login("charts");
+            let [secret, ca] = (self.read_login)(&login)?;
+            if !secret.is_empty() {
+                let user = login.user.as_deref().unwrap_or("oauth2");
+                values["configs"]["repositories"]["charts"] =
+                    json!({"url": url, "username": user, "password": secret});
+            }
+            if let Some((host, _)) = host_and_port(url).filter(|_| !ca.is_empty()) {
+                values["configs"]["tls"]["certificates"][host] = ca.into();
+            }
+        }
+        if let Some(url) = &endpoints.argocd
+            && let Some((host, _)) = host_and_port(url).filter(|(host, _)| host.parse::<IpAddr>().is_err())
+        {
+            // The ingress controller ends TLS.
+            merge(
+                &mut values,
+                json!({"global": {"domain": host}, "configs": {"params": {"server.insecure": true}},
+                "server": {"ingress": {"enabled": true, "tls": url.starts_with("https://")}}}),
+            );
+        }
+        Ok(values)
+    }
+
+    fn address_pool(&self) -> Vec<Value> {
+        let object = |kind: &str, spec: Value| json!({"apiVersion": "metallb.io/v1beta1", "kind": kind, "metadata": {"name": "default"}, "spec": spec});
+        vec![
+            object(
+                "IPAddressPool",
+                json!({"addresses": self.addon.values.get("addresses"), "autoAssign": true}),
+            ),
+            object("L2Advertisement", json!({"ipAddressPools": ["default"]})),
+        ]
+    }
+
+    /// Returns the `http` section of an Elasticsearch or Kibana: a node port, and a certificate for these URLs.
+    fn elastic_http(&self, listener: &str, port: u16, urls: &[String]) -> Value {
+        let name =
+            |(host, _): (&str, u16)| json!({if host.parse::<IpAddr>().is_ok() { "ip" } else { "dns" }: host});
+        let names: Vec<_> = urls.iter().filter_map(|url| host_and_port(url)).map(name).collect();
+        let node_port = self.listener(listener).map(|listener| listener.node_port);
+        json!({"service": {"spec": {"type": "NodePort", "ports": [{"name": "https", "port": port, "nodePort": node_port}]}},
+            "tls": {"certificate": {"secretName": "logs-ca"}, "selfSignedCertificate": {"subjectAltNames": names}}})
+    }
+
+    /// The operator signs with the site's CA, since it would replace its own every year, unknown to the shippers.
+    fn elastic(&self) -> cli::Result<Vec<Value>> {
+        let (endpoints, login) = (&self.platform.endpoints, self.login("elasticsearch"));
+        let [password, ca] = (self.read_login)(&login)?;
+        let key_location = self.setting("ca_key", "").as_str().map(str::to_owned);
+        let [key, _] = (self.read_login)(&Login { token: key_location, ..Login::default() })?;
+        let user = login.user.unwrap_or_default();
+        let mut admin =
+            secret("logs-admin", &[("username", &user), ("password", &password), ("roles", "superuser")]);
+        admin["type"] = "kubernetes.io/basic-auth".into();
+        let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.setting("storage", "100Gi")}}});
+        if let Some(class) = self.addon.values.get("storage_class") {
+            claim["storageClassName"] = class.clone();
+        }
+        let version = self.addon.version.as_deref().unwrap_or(ELASTIC_VERSION);
+        let count = self.addon.replicas();
+        let mut server = json!({"apiVersion": "elasticsearch.k8s.elastic.co/v1", "kind": "Elasticsearch",
+            "metadata": {"name": "logs", "annotations": {WAIT_FOR: "jsonpath={.status.phase}=Ready"}},
+            "spec": {"version": version, "http": self.elastic_http("elasticsearch", 9200, &endpoints.elasticsearch),
+                "auth": {"fileRealm": [{"secretName": "logs-admin"}]},
+                "volumeClaimDeletePolicy": "DeleteOnScaledownOnly",
+                "nodeSets": [{"name": "default", "count": count, "config": {"node.store.allow_mmap": false},
+                    "podTemplate": {"spec": {"containers": [{"name": "elasticsearch", "resources": self.memory()}]}},
+                    "volumeClaimTemplates": [{"metadata": {"name": "elasticsearch-data"}, "spec": claim}]}]}});
+        if count == 1 {
+            // No budget, which would forbid every drain of its node.
+            server["spec"]["podDisruptionBudget"] = json!({});
+        }
+        let kibana = endpoints.kibana.as_ref().map(|_| {
+            json!({"apiVersion": "kibana.k8s.elastic.co/v1", "kind": "Kibana",
+            "metadata": {"name": "logs", "annotations": {WAIT_FOR: "jsonpath={.status.health}=green"}},
+            "spec": {"version": version, "count": 1, "elasticsearchRef": {"name": "logs"},
+                "http": self.elastic_http("kibana", 5601, endpoints.kibana.as_slice())}})
+        });
+        Ok([secret("logs-ca", &[("ca.crt", &ca), ("ca.key", &key)]), admin, server]
+            .into_iter()
+            .chain(kibana)
+            .collect())
+    }
+
+    fn kafka(&self) -> Vec<Value> {
+        let replicas = self.addon.replicas();
+        let mut listeners = vec![json!({"name": "plain", "port": 9092, "type": "internal", "tls": false})];
+        let endpoint = self.platform.endpoints.kafka.first().and_then(|server| host_and_port(server));
+        if let Some(((host, _), bootstrap)) = endpoint.zip(self.listener("kafka")) {
+            let broker = |id| {
+                let Listener { port, node_port, .. } = self.listener(&format!("kafka-{id}"))?;
+                Some(
+                    json!({"broker": id, "nodePort": node_port, "advertisedHost": host, "advertisedPort": port}),
+                )
+            };
+            listeners.push(json!({"name": "external", "port": 9094, "type": "nodeport", "tls": false, "configuration": {
+                "bootstrap": {"nodePort": bootstrap.node_port}, "brokers": (0..replicas).filter_map(broker).collect::<Vec<_>>()}}));
+        }
+        let (copies, in_sync) = (replicas.min(3), if replicas < 3 { 1 } else { 2 });
+        let mut kafka = json!({"listeners": listeners, "config": {"default.replication.factor": copies,
+            "offsets.topic.replication.factor": copies, "transaction.state.log.replication.factor": copies,
+            "min.insync.replicas": in_sync, "transaction.state.log.min.isr": in_sync}});
+        if let Some(version) = &self.addon.version {
+            kafka["version"] = json!(version);
+        }
+        let mut storage = json!({"type": "persistent-claim", "size": self.setting("storage", "100Gi"), "deleteClaim": false});
+        if let Some(class) = self.addon.values.get("storage_class") {
+            storage["class"] = class.clone();
+        }
+        let spread = json!({"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
+            "nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": {"strimzi.io/pool-name": "nodes"}}});
+        vec![
+            json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaNodePool",
+                "metadata": {"name": "nodes", "labels": {"strimzi.io/cluster": "main"}},
+                "spec": {"replicas": replicas, "roles": ["controller", "broker"], "storage": storage, "resources": self.memory(),
+                    "template": {"pod": {"topologySpreadConstraints": [spread]}}}}),
+            json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "Kafka",
+                "metadata": {"name": "main", "annotations": {WAIT_FOR: "condition=Ready"}}, "spec": {"kafka": kafka}}),
+        ]
+    }
+}
+
+pub(crate) fn secret(name: &str, entries: &[(&str, &str)]) -> Value {
+    let data: Map<_, _> =
+        entries.iter().map(|(key, text)| ((*key).into(), BASE64.encode(text.as_bytes()).into())).collect();
+    json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data})
+}
+
+/// Merges mappings as Helm does. A null stays, so that Helm removes the chart's default.
+fn merge(base: &mut Value, overrides: Value) {
+    match (base, overrides) {
+        (Value::Object(base), Value::Object(overrides)) => {
+            overrides
+                .into_iter()
+                .for_each(|(key, value)| merge(base.entry(key).or_insert(Value::Null), value));
+        }
+        (base, value) => *base = value,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EXAMPLE: &str =
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
+
+    /// Renders the last add-on, and returns the node port to which the balancers forward a port.
+    fn render(sections: &str, port: u16) -> (Value, u16) {
+        let platform = platform::parse(&format!("{EXAMPLE}{sections}")).unwrap();
+        let addon = &platform.resolved_addons().pop().unwrap();
+        let renderer =
+            Renderer { platform: &platform, addon, read_login: |_| Ok(["secret".into(), "ca".into()]) };
+        let rendered = if addon.chart.is_some() { renderer.values() } else { renderer.manifest() };
+        let listeners = platform.load_balancing.unwrap().listeners;
+        (rendered.unwrap(), listeners.iter().find(|listener| listener.port == port).unwrap().node_port)
+    }
+
+    #[test]
+    fn the_documents_values_join_the_derived_ones() {
+        let (values, node_port) = render("addons: [{name: traefik, values: {ports: {web: {port: 81}}}}]", 80);
+        assert_eq!(values["ports"]["web"]["nodePort"], node_port);
+        assert_eq!(values["ports"]["web"]["port"], 81);
+        assert_eq!(values["providers"]["kubernetesIngress"]["ingressEndpoint"]["ip"], "10.77.0.100");
+    }
+
+    #[test]
+    fn each_broker_advertises_the_port_that_the_balancers_forward_to_it() {
+        let (list, node_port) =
+            render("  kafka: ['kafka.lan:9094']\naddons: [{name: kafka, values: {replicas: 3}}]", 9097);
+        assert_eq!(
+            list["items"][1]["spec"]["kafka"]["listeners"][1]["configuration"]["brokers"][2],
+            json!({"broker": 2, "nodePort": node_port, "advertisedHost": "kafka.lan", "advertisedPort": 9097})
+        );
+    }
+
+    #[test]
+    fn elasticsearch_has_the_endpoints_name_and_port() {
+        let sections = "  elasticsearch: ['https://10.77.0.100:9200']\n\
+            logins: {elasticsearch: {user: admin, password: 'env:P', ca_file: /ca.crt}}\n\
+            addons: [{name: elastic, values: {ca_key: 'file:/ca.key'}}]";
+        let (list, node_port) = render(sections, 9200);
+        let http = &list["items"][2]["spec"]["http"];
+        assert_eq!(http["service"]["spec"]["ports"][0]["nodePort"], node_port);
+        assert_eq!(http["tls"]["selfSignedCertificate"]["subjectAltNames"], json!([{"ip": "10.77.0.100"}]));
+    }
+}

@@ -1,0 +1,119 @@
+//! cluster-up: builds, upgrades or changes the platform of a document.
+//!
+//! The flow first collects the facts that several parts need: the `prerequisites`, the `sources` of packages and of
+//! `calico`, and a `comparison` of the joined nodes with the document. Then it runs its `parts`.
+
+mod addon_files;
+mod calico;
+mod catalog;
+mod comparison;
+mod kubeadm;
+mod parts;
+mod prerequisites;
+mod sections;
+mod sources;
+
+use self::calico::Calico;
+use self::comparison::Comparison;
+use self::kubeadm::Kubeadm;
+use self::parts::Selection;
+use self::sources::Sources;
+use crate::hosts::Hosts;
+use crate::options::DrainArgs;
+use crate::part::{ListedPart, Parts};
+use crate::run::{Outcome, Run};
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    #[arg(long)]
+    part: Option<String>,
+    #[command(flatten)]
+    sources: sources::SourceArgs,
+    #[arg(long)]
+    extra: Vec<String>,
+    #[arg(long)]
+    skip_checks: Option<String>,
+    #[arg(long)]
+    kubeconfig_out: Option<std::path::PathBuf>,
+    #[command(flatten)]
+    drain: DrainArgs,
+}
+
+/// The facts that the parts share.
+struct Up {
+    selection: Selection,
+    kubeadm: Kubeadm,
+    sources: Sources,
+    calico: Calico,
+    /// Whether the operator's machine has the commands of all selected parts.
+    has_local_commands: bool,
+    /// Whether Bareplane's commands run on the hosts.
+    is_runnable: bool,
+    /// `None` if the hosts could not be compared with the document; a preflight then leaves them alone.
+    comparison: Option<Comparison>,
+    /// Whether a preflight has found that the cluster will change.
+    expects_change: bool,
+    /// The nodes that the part `upgrade` changes.
+    upgrading: Hosts,
+    /// Those of them on which an earlier upgrade has stopped. Their files say nothing about their settings.
+    resumed: Hosts,
+}
+
+pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
+    let selection = Selection::parse(args.part.as_deref())?;
+    run.give_notice("set up, upgrade or reconfigure all hosts of")?;
+    run.roll_options.extend(args.drain.to_words());
+    if let Some(list) = &args.skip_checks {
+        run.skipped_checks = list.split(',').map(str::to_owned).collect();
+    }
+    let kubeadm = Kubeadm::stage(run, args.extra);
+    prerequisites::check_document(run, &selection, &kubeadm)?;
+    let mut up = Up {
+        sources: Sources::new(run, &selection, args.sources),
+        selection,
+        kubeadm,
+        calico: Calico::default(),
+        has_local_commands: false,
+        is_runnable: false,
+        comparison: None,
+        expects_change: false,
+        upgrading: Hosts::default(),
+        resumed: Hosts::default(),
+    };
+    let kubeconfig = parts::Kubeconfig::new(run, args.kubeconfig_out.as_deref());
+    let list =
+        |run: &Run, up: &Up| [&up.selection.parts(run)[..], &[&kubeconfig as &dyn ListedPart<Up>]].concat();
+    let parts = list(run, &up);
+    up.has_local_commands = prerequisites::check_local_commands(run, &up, &parts);
+    run.announce_preflight("preflight", &parts);
+    if run.findings.has_local_failure() { run.log_in() } else { up.survey(run, &parts) }?;
+    // The order depends on the hosts' state.
+    let parts = list(run, &up);
+    run.run_parts(&mut up, &parts)
+}
+
+impl Up {
+    /// Collects the shared facts, and continues after each problem as far as it can.
+    fn survey(&mut self, run: &mut Run, parts: &Parts<Self>) -> Outcome {
+        prerequisites::check_networks(run)?;
+        self.sources.download(run)?;
+        run.log_in_and_lock()?;
+        self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
+        if self.is_runnable {
+            sources::check_and_complete(run, self)?;
+            self.comparison = Comparison::make(run, self)?;
+        }
+        prerequisites::check_new_cluster(run, &self.selection);
+        Ok(())
+    }
+
+    fn selects(&self, part: &dyn ListedPart<Self>) -> bool {
+        self.selection.has(part)
+    }
+
+    /// Whether a kill may have left a node of this roll, or of one of its stages, out of service.
+    fn has_unfinished_roll(&self, name: &str) -> bool {
+        let unfinished = self.comparison.as_ref().and_then(|comparison| comparison.unfinished_roll.as_ref());
+        unfinished.is_some_and(|unfinished| unfinished.split(['/', '-']).next() == Some(name))
+    }
+}

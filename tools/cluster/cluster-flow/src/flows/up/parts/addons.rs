@@ -1,0 +1,57 @@
+//! The part `addons`: the charts and manifests of the document.
+
+use super::network::{self, Network};
+use super::{logging, updates};
+use crate::flows::up::Up;
+use crate::flows::up::addon_files::{self, StagedAddon};
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::Remote;
+use crate::run::{Outcome, Run, Verb};
+
+pub(super) struct Addons;
+
+impl Part<Up> for Addons {
+    type Checked = Vec<StagedAddon>;
+
+    fn name(&self) -> &'static str {
+        "addons"
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        !run.platform().addons.is_empty() || run.has_remains_of(self.name())
+    }
+
+    fn commands(&self, run: &Run) -> Commands {
+        addon_files::commands(&run.platform().resolved_addons())
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.seed().selected()
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<StagedAddon>> {
+        let mut addons = run.platform().resolved_addons();
+        addons.retain(|addon| !(up.selects(&Network) && network::is_plugin(run, addon)));
+        if up.has_local_commands { addon_files::stage(run, &addons) } else { Ok(Vec::new()) }
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
+        converge(run, hosts, &addons, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
+        converge(run, hosts, &addons, Verb::Apply)
+    }
+}
+
+fn converge(run: &mut Run, seed: &Hosts, addons: &[StagedAddon], verb: Verb) -> Outcome {
+    addons.iter().try_for_each(|addon| addon.converge(run, seed, verb))?;
+    if !run.has_cluster() {
+        return Ok(());
+    }
+    let listed = run.platform().resolved_addons();
+    let names: Vec<_> =
+        listed.iter().map(|addon| addon.name.as_str()).chain([updates::ADDON, logging::ADDON]).collect();
+    run.step(seed, &Remote::node_step("addon", verb).args(["leftovers", &names.join(",")]))
+}

@@ -1,0 +1,126 @@
+//! The part `balancers`: haproxy and keepalived, with the CA by which haproxy verifies the API servers.
+
+use std::net::IpAddr;
+
+use platform::Role;
+use serde::Deserialize;
+
+use crate::flows::up::Up;
+use crate::hosts::{Host, Hosts};
+use crate::part::{Commands, Part};
+use crate::remote::{CA_CERTIFICATE, Remote};
+use crate::run::{Outcome, Run, Verb};
+
+const COMMANDS: &[&str] = &["lb-render", "lb-apply", "ha-vipcheck", "ha-notify"];
+
+/// The fields of vip-status' record that show who has an address.
+#[derive(Deserialize)]
+struct Vip {
+    host: String,
+    #[serde(rename = "vip")]
+    address: IpAddr,
+    local: bool,
+    holders: Vec<Holder>,
+}
+
+#[derive(Deserialize)]
+struct Holder {
+    mac: String,
+}
+
+pub(in crate::flows::up) struct Balancers;
+
+impl Part<Up> for Balancers {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        "balancers"
+    }
+
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::default().on(Role::Lb, COMMANDS)
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected().balancers()
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
+        // A balancer that is unavailable may be the holder.
+        let balancers = run.inventory.balancers();
+        if !up.is_runnable || hosts.is_empty() || run.available(&balancers).len() < balancers.len() {
+            return Ok(());
+        }
+        check_addresses(run, &balancers)
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        create_ca(run, Verb::Plan)?;
+        run.step(hosts, &set_up(run, Verb::Plan))
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let seed = run.seed();
+        let seed_ca = seed.iter().find_map(Host::ca);
+        let lacking = hosts.filter(|host| host.ca().is_none() || host.ca() != seed_ca);
+        if !lacking.is_empty() {
+            create_ca(run, Verb::Apply)?;
+            let ca = run.output(&seed, &Remote::system("cat").arg(CA_CERTIFICATE))?;
+            run.copy(&lacking, &[run.work.write_with_mode("ca.crt", ca.as_bytes(), 0o644)?], CA_CERTIFICATE)?;
+        }
+        // While one balancer reloads, the other serves. If one fails, the others stay as they are.
+        run.step(hosts, &set_up(run, Verb::Apply).fan_options(&["--serial", "1", "--max-fail", "0"]))
+    }
+}
+
+fn create_ca(run: &mut Run, verb: Verb) -> Outcome {
+    let commands: &[_] = if verb == Verb::Apply { &["kubeadm-init"] } else { &[] };
+    run.step(&run.seed(), &Remote::node_step("ca", verb).arg("{name}").using(commands))
+}
+
+fn set_up(run: &Run, verb: Verb) -> Remote {
+    Remote::node_step("balancer", verb).args(["{name}", &run.install_dir()]).using(COMMANDS)
+}
+
+/// keepalived would take a virtual address, and its traffic, from a machine that is no balancer.
+fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
+    let mut addresses = run.platform().network.vips.clone();
+    addresses
+        .retain(|vip| !balancers.iter().flat_map(|host| &host.state).any(|state| state.vips.contains(vip)));
+    if addresses.is_empty() {
+        return Ok(());
+    }
+    let interface =
+        balancers.iter().all(|host| host.entry.interface.is_some()).then_some("--iface={interface}");
+    let command = Remote::bare_command("vip-status")
+        .args(addresses.iter().map(|vip| format!("--vip={vip}")))
+        .args(interface);
+    let mut vips: Vec<Vip> = run.fan_out(balancers, &command.fan_options(&["--records"]))?.records("vip")?;
+    let silent = balancers.without(&balancers.named(vips.iter().map(|vip| vip.host.as_str())));
+    if !silent.is_empty() {
+        let names = silent.names().collect::<Vec<_>>().join(", ");
+        run.report.message(format!(
+            "not checked whether the virtual address is free: vip-status failed on {names}"
+        ));
+        return Ok(());
+    }
+    let held: Vec<_> = vips.iter().filter(|vip| vip.local).map(|vip| vip.address).collect();
+    vips.retain(|vip| !held.contains(&vip.address) && !vip.holders.is_empty());
+    vips.sort_by_key(|vip| vip.address);
+    vips.dedup_by_key(|vip| vip.address);
+    for vip in vips {
+        let why = format!("another machine has the virtual address {}", vip.address);
+        let fix = "choose a free address in network.vips, or take it from that machine";
+        let mut finding = run.finding(&vip.host, "vip-taken", why, fix);
+        finding.current =
+            Some(vip.holders.into_iter().map(|holder| holder.mac).collect::<Vec<_>>().join(", "));
+        run.findings.missing.push(finding);
+    }
+    Ok(())
+}

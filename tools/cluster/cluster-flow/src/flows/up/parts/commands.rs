@@ -1,0 +1,71 @@
+//! The start of an apply: installs Bareplane's commands, for this run and for later checks and operations.
+
+use super::Verify;
+use crate::flows::up::Up;
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::run::{Outcome, Run};
+
+pub(in crate::flows::up) const INSTALLED_COMMANDS: &[&str] = &[
+    "hosts-render",
+    "repo-setup",
+    "node-prep",
+    "runtime-config",
+    "lb-render",
+    "lb-apply",
+    "ha-vipcheck",
+    "ha-notify",
+    "vip-status",
+    "kubeadm-init",
+    "kubeadm-join",
+    "cluster-verify",
+    "kubeadm-upgrade",
+    "kubeadm-reconfigure",
+    "node-step",
+    "lb-stats",
+    "cert-expiry",
+    "etcd-check",
+    "node-replace",
+    "node-roll",
+    "kubeadm-renew",
+    "kubeadm-restore",
+];
+
+pub(super) struct InstallCommands;
+
+impl Part<Up> for InstallCommands {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        ""
+    }
+
+    fn commands(&self, run: &Run) -> Commands {
+        Commands::default().locally_if(run.options.commands.is_none() && !run.is_plan(), INSTALLED_COMMANDS)
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected()
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, _: &Hosts, (): ()) -> Outcome {
+        require_seed(run)
+    }
+
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        require_seed(run)?;
+        run.provide_commands(hosts, INSTALLED_COMMANDS)?;
+        let is_settled =
+            !up.expects_change && !run.may_have_unfinished_roll() && run.hosts().new_nodes().is_empty();
+        if is_settled && up.selects(&Verify) { run.start_early_traffic_check() } else { Ok(()) }
+    }
+}
+
+/// This follows the findings of the preflight, which say more if a control plane is selected.
+fn require_seed(run: &mut Run) -> Outcome {
+    if run.seed().is_empty() { run.refuse(3, "no control plane is reachable") } else { Ok(()) }
+}

@@ -1,0 +1,37 @@
+//! The part `hosts`: the hosts' names in /etc/hosts.
+
+use crate::flows::up::Up;
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::Remote;
+use crate::run::{Outcome, Run, Verb};
+
+pub(super) struct HostsFile;
+
+impl Part<Up> for HostsFile {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        "hosts"
+    }
+
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::default().on_all(&["hosts-render"])
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected()
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        run.step(hosts, &Remote::command("hosts-render", Verb::Plan).for_host())
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        run.step(hosts, &Remote::command("hosts-render", Verb::Apply).for_host().tolerating_findings())
+    }
+}

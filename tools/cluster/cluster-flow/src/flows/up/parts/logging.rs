@@ -1,0 +1,188 @@
+//! The part `logging`: the streams and dashboards on the servers, and the shippers on the hosts.
+
+use std::time::Duration;
+
+use platform::{Platform, Role};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::flows::up::addon_files::StagedAddon;
+use crate::flows::up::{Up, catalog, sections};
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::{HostFile, Remote};
+use crate::run::{Outcome, Run, Verb};
+
+pub(super) const ADDON: &str = "bareplane-logs";
+const SECTION: &str = "logging";
+const SHIPPER_COMMANDS: &[&str] = &["journal-tail", "efk-ship"];
+const POD_SHIPPER_COMMANDS: &[&str] = &["log-tail", "log-parse", "kube-enrich"];
+const DASHBOARDS: &str =
+    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../scripts/logs-dashboards.yaml"));
+/// Above es-setup's default, so that a template for `logs-*` does not collide with ours.
+const STREAM_PRIORITY: u32 = 210;
+const ROLLOUT_TIMEOUT_S: u32 = 600;
+const ARRIVAL_TIMEOUT: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(super) struct Shippers {
+    secrets: Vec<HostFile>,
+    /// The daemon set that ships the pods' logs, or its removal.
+    daemon_set: StagedAddon,
+}
+
+pub(super) struct Logging;
+
+impl Part<Up> for Logging {
+    type Checked = Shippers;
+
+    fn name(&self) -> &'static str {
+        "logging"
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        run.platform().logging.is_some() || run.has_remains_of(self.name())
+    }
+
+    fn commands(&self, run: &Run) -> Commands {
+        Commands::of_area("logging")
+            .locally_if(true, &["node-agents", "es-setup", "es-query", "kibana-objects"])
+            .locally_if(run.platform().shipper_image().is_some(), &["fluentd-render"])
+            .on_all(&["node-agents"])
+            .on_all(SHIPPER_COMMANDS)
+            .on(Role::Worker, POD_SHIPPER_COMMANDS)
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected()
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Shippers> {
+        let (mut secrets, mut manifest) = (Vec::new(), None);
+        if run.platform().logging.is_some() {
+            sections::check_login(run, "elasticsearch");
+            if run.platform().endpoints.kibana.is_some() {
+                sections::check_login(run, "kibana");
+            }
+            if up.has_local_commands {
+                secrets = sections::stage_agent_files(run, SECTION)?;
+            }
+            if run.platform().shipper_image().is_some() && !run.findings.has_local_failure() {
+                manifest = Some(render_daemon_set(run)?);
+            }
+        }
+        Ok(Shippers {
+            secrets,
+            daemon_set: StagedAddon::rendered(run, ADDON, "logging", ROLLOUT_TIMEOUT_S, manifest)?,
+        })
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, shippers: Shippers) -> Outcome {
+        converge(run, hosts, &shippers, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, shippers: Shippers) -> Outcome {
+        converge(run, hosts, &shippers, Verb::Apply)?;
+        if run.platform().logging.is_some() { await_logs(run, &run.available(hosts)) } else { Ok(()) }
+    }
+}
+
+/// Returns the manifests of fluentd-render, with the shippers' login.
+fn render_daemon_set(run: &mut Run) -> Outcome<String> {
+    let mut manifest = run.local(&["fluentd-render", "--engine", "bareplane", &run.work.snapshot()])?.text;
+    if let Some(login) = run.platform().shipper_login() {
+        let [password, _] = sections::read_login_files(login)?;
+        let entries = [("username", login.user.as_deref().unwrap_or_default()), ("password", &password)];
+        manifest += &format!("\n---\n{}\n", catalog::secret("node-logs", &entries));
+    }
+    Ok(manifest)
+}
+
+/// Units and pods would ship the same files, so the kind that leaves stops first.
+fn converge(
+    run: &mut Run,
+    hosts: &Hosts,
+    Shippers { secrets, daemon_set }: &Shippers,
+    verb: Verb,
+) -> Outcome {
+    let seed = run.seed();
+    let marker = Remote::system("test").args(["-e", &format!("/var/lib/bareplane/addons/{ADDON}")]);
+    if daemon_set.is_removed() && run.is_running() && run.try_output(&seed, &marker)?.is_some() {
+        daemon_set.converge(run, &seed, verb)?;
+    }
+    if let Some(settings) = run.platform().logging.clone() {
+        set_up_servers(run, &settings, verb)?;
+        if verb == Verb::Apply {
+            run.provide_commands(hosts, SHIPPER_COMMANDS)?;
+            run.provide_commands(&hosts.nodes(), POD_SHIPPER_COMMANDS)?;
+        }
+        run.send(hosts, secrets)?;
+    }
+    sections::converge_agents(run, hosts, SECTION, verb)?;
+    if daemon_set.is_removed() { Ok(()) } else { daemon_set.converge(run, &seed, verb) }
+}
+
+fn set_up_servers(run: &mut Run, settings: &platform::Logging, verb: Verb) -> Outcome {
+    let streams = run.work.write("streams.json", streams(run.platform(), settings).to_string())?;
+    sections::on_server(run, "elasticsearch", "es-setup", verb, &["--kind", &settings.kind, &streams])?;
+    if run.platform().endpoints.kibana.is_some() {
+        let dashboards = match &settings.dashboards {
+            Some(path) => run.document.resolve(path),
+            None => run.work.write("logs-dashboards.yaml", DASHBOARDS)?,
+        };
+        sections::on_server(run, "kibana", "kibana-objects", verb, &[dashboards])?;
+    }
+    Ok(())
+}
+
+/// Returns the document of es-setup(1).
+fn streams(platform: &Platform, settings: &platform::Logging) -> Value {
+    let (cluster, names) =
+        (&platform.cluster.name, ["pods", "journal"].map(|source| platform.log_stream(source)));
+    let mut stream = json!({"replicas": settings.replicas, "priority": STREAM_PRIORITY, "names": names});
+    if let Some(keep) = &settings.keep {
+        stream["keep"] = json!(keep);
+    }
+    let mut document = json!({"version": 1, "name": cluster, "streams": {cluster: stream}});
+    if let Some(login) =
+        platform.shipper_login().filter(|login| login.user.is_some() && settings.kind == "elasticsearch")
+    {
+        document["shipper"] = json!({"user": login.user, "password": login.secret()});
+    }
+    document
+}
+
+/// Waits until each host's heartbeat is in Elasticsearch.
+fn await_logs(run: &mut Run, hosts: &Hosts) -> Outcome {
+    #[derive(Deserialize)]
+    struct Heartbeat {
+        message: String,
+    }
+    let (snapshot, stream) = (run.work.snapshot(), run.platform().log_stream("journal"));
+    let filter = r#"process.name:"bareplane-heartbeat""#;
+    let query =
+        ["es-query", "--platform", &snapshot, "--index", &stream, "--since=5m", "--limit=100000", filter];
+    let deadline = run.system.now() + ARRIVAL_TIMEOUT;
+    loop {
+        let reply = run.local_silently(&query, None)?;
+        let heartbeats: Vec<Heartbeat> =
+            reply.text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let silent =
+            hosts.without(&hosts.named(heartbeats.iter().map(|heartbeat| heartbeat.message.as_str())));
+        if silent.is_empty() {
+            return Ok(());
+        }
+        if run.system.now() >= deadline {
+            run.report.messages(&reply.messages);
+            let (why, fix) = (
+                "no log of this host has reached Elasticsearch",
+                "see `journalctl -u bareplane-logs-journal` on it",
+            );
+            silent
+                .names()
+                .for_each(|name| run.report_unresolved(&[run.finding(name, "log-arrival", why, fix)]));
+            return Ok(());
+        }
+        run.system.sleep(POLL_INTERVAL)?;
+    }
+}

@@ -1,0 +1,97 @@
+//! The parts of cluster-up, in their order.
+
+mod addons;
+mod backup;
+mod balancers;
+mod commands;
+mod hosts;
+mod init;
+mod join;
+mod kubeconfig;
+mod logging;
+mod monitoring;
+mod network;
+mod nodes;
+mod packages;
+mod recheck;
+mod reconfigure;
+mod repositories;
+mod runtime;
+mod updates;
+mod upgrade;
+mod verify;
+
+use cli::Error;
+
+pub(super) use self::{
+    balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init, join::Join, kubeconfig::Kubeconfig,
+    monitoring::Monitoring, network::Network, packages::Packages, reconfigure::Reconfigure,
+    repositories::Repositories, runtime::Runtime, upgrade::Upgrade, verify::Verify,
+};
+use super::Up;
+use crate::part::{ListedPart, Parts};
+use crate::run::Run;
+
+/// The first and the last have no name, and belong to every run.
+const PARTS: &Parts<Up> = &[
+    &commands::InstallCommands,
+    &hosts::HostsFile,
+    &upgrade::Upgrade,
+    &repositories::Repositories,
+    &packages::Packages,
+    &nodes::NodePreparation,
+    &runtime::Runtime,
+    &balancers::Balancers,
+    &reconfigure::Reconfigure,
+    &init::Init,
+    &join::Join,
+    &network::Network,
+    &backup::BackupTimer,
+    &verify::Verify,
+    &addons::Addons,
+    &monitoring::Monitoring,
+    &logging::Logging,
+    &updates::Updates,
+    &recheck::Recheck,
+];
+
+/// The names of the parts that `--part` selects.
+pub(super) struct Selection(Vec<&'static str>);
+
+impl Selection {
+    /// Parses names separated by commas. No list means all parts.
+    pub(super) fn parse(list: Option<&str>) -> cli::Result<Self> {
+        let all: Vec<_> = PARTS.iter().map(|part| part.title()).filter(|name| !name.is_empty()).collect();
+        let Some(list) = list else { return Ok(Self(all)) };
+        let find = |name: &str| {
+            let unknown = || Error::invalid("", format!("no such part: {name}; there are {}", all.join(" ")));
+            all.iter().copied().find(|known| *known == name).ok_or_else(unknown)
+        };
+        list.split(',').filter(|name| !name.is_empty()).map(find).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(super) fn has(&self, part: &dyn ListedPart<Up>) -> bool {
+        self.has_name(part.title())
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        name.is_empty() || self.0.contains(&name)
+    }
+
+    pub(super) fn has_only(&self, parts: &Parts<Up>) -> bool {
+        self.0.iter().all(|name| parts.iter().any(|part| part.title() == *name))
+    }
+
+    pub(super) fn parts(&self, run: &Run) -> Vec<&'static dyn ListedPart<Up>> {
+        let mut parts: Vec<_> = PARTS.iter().copied().filter(|part| self.has(*part)).collect();
+        let position =
+            |wanted: &dyn ListedPart<Up>| parts.iter().position(|part| part.title() == wanted.title());
+        // Joined nodes restart containerd in a roll, which needs working balancers.
+        if let (Some(runtime), Some(balancers)) = (position(&Runtime), position(&Balancers))
+            && !run.hosts().joined().is_empty()
+        {
+            parts[runtime..=balancers].rotate_right(1);
+        }
+        parts
+    }
+}

@@ -1,0 +1,101 @@
+//! The part `monitoring`: the hosts in Zabbix, and their agents and checks.
+
+use crate::flows::up::{Up, sections};
+use crate::hosts::Hosts;
+use crate::local::words;
+use crate::part::{Commands, Part};
+use crate::remote::{HostFile, NO_TIME_LIMIT, Remote};
+use crate::reply::Reply;
+use crate::run::{Outcome, Run, Verb};
+
+const SECTION: &str = "monitoring";
+const POLLER_COMMANDS: &[&str] = &["redfish-metrics", "ipmi-metrics", "thresh", "zbx-lld"];
+const REFUSAL_NOTE: &str = "the hosts that Zabbix has refused keep their agents' settings; to change the key in \
+    Zabbix 7, first turn the hosts' encryption off there";
+
+pub(in crate::flows::up) struct Monitoring;
+
+impl Part<Up> for Monitoring {
+    /// The agents' secrets.
+    type Checked = Vec<HostFile>;
+
+    fn name(&self) -> &'static str {
+        "monitoring"
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        run.platform().monitoring.is_some() || run.has_remains_of(self.name())
+    }
+
+    fn commands(&self, run: &Run) -> Commands {
+        Commands::of_area("monitoring")
+            .locally_if(true, &["node-agents", "zbx-sync", "zbx-lld"])
+            .locally_if(run.options.commands.is_none(), POLLER_COMMANDS)
+            .on_all(&["node-agents", "zbx-send"])
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected()
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<HostFile>> {
+        if run.platform().monitoring.is_none() {
+            return Ok(Vec::new());
+        }
+        sections::check_login(run, "zabbix");
+        if up.has_local_commands { sections::stage_agent_files(run, SECTION) } else { Ok(Vec::new()) }
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
+        converge(run, hosts, secrets, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
+        converge(run, hosts, secrets, Verb::Apply)
+    }
+}
+
+fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) -> Outcome {
+    let Some(settings) = run.platform().monitoring.clone() else {
+        run.report.message("the hosts stay in Zabbix with their history; disable or delete them there");
+        return sections::converge_agents(run, hosts, SECTION, verb);
+    };
+    let install = Remote::node_step("programs", verb).arg("/usr/sbin/zabbix_agentd=zabbix-agent,/usr/bin/jq");
+    run.step(hosts, &install.timeout(NO_TIME_LIMIT))?;
+    let findings = sync_hosts(run, &settings, verb)?.findings()?;
+    // An agent must not get a key that Zabbix has refused for its host.
+    let failures = findings.iter().filter(|finding| verb == Verb::Apply && finding.is_failing());
+    let refused = hosts.named(failures.map(|finding| finding.target.as_str()));
+    if !refused.is_empty() {
+        run.report.message(REFUSAL_NOTE);
+    }
+    let hosts = hosts.without(&refused);
+    let poller = hosts.named(run.platform().bmc_poller().map(|host| host.name.as_str()));
+    if verb == Verb::Apply {
+        run.provide_commands(&hosts, &["zbx-send"])?;
+        run.provide_commands(&poller, POLLER_COMMANDS)?;
+    }
+    let (for_all, for_poller): (Vec<_>, Vec<_>) =
+        secrets.into_iter().partition(|file| file.name() == "agents/zabbix.psk");
+    run.send(&hosts, &for_all)?;
+    run.send(&poller, &for_poller)?;
+    sections::converge_agents(run, &hosts, SECTION, verb)
+}
+
+/// Zabbix also gets the selected hosts that are down.
+fn sync_hosts(run: &mut Run, settings: &platform::Monitoring, verb: Verb) -> Outcome<Reply> {
+    let templates = run.local_output(&["zbx-lld", "--template"])?;
+    let mut args = words(&[
+        "--import",
+        &run.work.write("templates.yaml", templates)?,
+        "--template=Bareplane checks",
+        "--bmc-template=Bareplane machine",
+        "--interfaces=agent",
+        "--tag=role={role}",
+        &format!("--psk={}", settings.psk),
+        &format!("--psk-identity={}", run.platform().psk_identity()),
+        &run.work.write("monitored", run.inventory.selected().to_records()?)?,
+    ]);
+    args.extend(settings.templates.iter().map(|name| format!("--template={name}")));
+    sections::on_server(run, "zabbix", "zbx-sync", verb, &args)
+}

@@ -1,0 +1,104 @@
+//! The part `network`: Calico's manifest, or the add-on of another network plugin.
+
+use platform::Addon;
+
+use super::Upgrade;
+use crate::flows::up::addon_files::{self, StagedAddon};
+use crate::flows::up::{Up, calico};
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::{Remote, SHARED_DIR};
+use crate::run::{Outcome, Run, Verb};
+
+const RELEASES: &str = "https://raw.githubusercontent.com/projectcalico/calico";
+const MANIFEST_FIX: &str = "download it, and give it with cluster.cni.manifest or --calico; if you install Calico \
+    yourself, add --skip-checks calico";
+
+pub(in crate::flows::up) struct Network;
+
+impl Part<Up> for Network {
+    type Checked = Vec<StagedAddon>;
+
+    fn name(&self) -> &'static str {
+        "network"
+    }
+
+    fn commands(&self, run: &Run) -> Commands {
+        addon_files::commands(&plugin_addons(run))
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.seed()
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<StagedAddon>> {
+        if !up.selects(&Upgrade) {
+            calico::compare_versions(run, up)?;
+        }
+        let addons = plugin_addons(run);
+        if addons.is_empty() && up.sources.calico.path().is_none() {
+            check_without_manifest(run, up);
+        }
+        if up.has_local_commands { addon_files::stage(run, &addons) } else { Ok(Vec::new()) }
+    }
+
+    fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
+        addons.iter().try_for_each(|addon| addon.converge(run, hosts, Verb::Plan))?;
+        if let Some(manifest) = up.sources.calico_manifest.as_ref().filter(|_| !run.has_cluster()) {
+            run.plan_creation(&format!("{SHARED_DIR}/{}", manifest.name()));
+        }
+        converge_manifest(run, up, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
+        addons.iter().try_for_each(|addon| addon.converge(run, hosts, Verb::Apply))?;
+        // The API may have been unavailable during the preflight.
+        if up.sources.calico_manifest.is_some() && run.is_running() && !up.calico.has_compared_pools {
+            calico::compare_pools(run, up)?;
+            calico::compare_versions(run, up)?;
+            run.report_differences()?;
+        }
+        converge_manifest(run, up, Verb::Apply)
+    }
+}
+
+pub(super) fn converge_manifest(run: &mut Run, up: &Up, verb: Verb) -> Outcome {
+    match &up.sources.calico_manifest {
+        Some(manifest) if run.has_cluster() => {
+            run.step(&run.seed(), &Remote::node_step("manifest", verb).arg(manifest))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Whether the add-on is the network plugin, which must run before the verification.
+pub(super) fn is_plugin(run: &Run, addon: &Addon) -> bool {
+    run.platform().cluster.other_cni.as_ref().is_some_and(|plugin| plugin.addon.as_ref() == Some(&addon.name))
+}
+
+fn plugin_addons(run: &Run) -> Vec<Addon> {
+    run.platform().resolved_addons().into_iter().filter(|addon| is_plugin(run, addon)).collect()
+}
+
+/// Without a pod network no node becomes Ready.
+fn check_without_manifest(run: &mut Run, up: &Up) {
+    match (calico::managed_version(run), run.is_running(), up.calico.is_installed()) {
+        (None, false, _) if run.platform().cluster.other_cni.is_some() => {
+            run.report.message("nodes become Ready only when you install your pod network");
+        }
+        (None, false, _) => {
+            run.report.message("no --calico: nodes become Ready only when you install a pod network");
+        }
+        // Nothing was downloaded or requested.
+        _ if run.findings.has_local_failure() => {}
+        (None, true, _) | (Some(_), true, Some(true)) => {}
+        (Some(_), true, None) => run.report.message("the API does not answer: Calico stays as it is"),
+        (Some(version), ..) => {
+            let why = format!("the document asks for Calico {version}, but its manifest is not available");
+            let mut finding = run.finding(&run.cluster(), "calico-manifest", why, MANIFEST_FIX);
+            finding
+                .reference(format!("{RELEASES}/v{}/manifests/calico.yaml", version.trim_start_matches('v')));
+            run.findings.missing.push(finding);
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The part `nodes`: swap, kernel modules, sysctls, the firewall and the time service.
+
+use platform::{Role, Selinux};
+
+use crate::flows::up::Up;
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::{Arg, NO_TIME_LIMIT, Remote};
+use crate::run::{Outcome, Run, Verb};
+
+pub(super) struct NodePreparation;
+
+impl Part<Up> for NodePreparation {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        "nodes"
+    }
+
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::default().on_all(&["node-prep"])
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected()
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        prepare(run, hosts, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        prepare(run, hosts, Verb::Apply)
+    }
+}
+
+fn prepare(run: &mut Run, hosts: &Hosts, verb: Verb) -> Outcome {
+    let node_prep = || {
+        Remote::command("node-prep", verb)
+            .for_host()
+            .tolerating_findings()
+            .arg(Arg::NoTimeout)
+            .timeout(NO_TIME_LIMIT)
+    };
+    run.step(&hosts.filter(|host| host.is_node() || host.has_role(Role::Etcd)), &node_prep())?;
+    run.step(&hosts.balancers(), &node_prep().args(["--only", "firewall,hostname,time"]))?;
+    if run.platform().defaults.selinux == Selinux::Permissive {
+        run.step(&hosts.balancers().without(&hosts.nodes()), &node_prep().args(["--only", "selinux"]))?;
+    }
+    Ok(())
+}

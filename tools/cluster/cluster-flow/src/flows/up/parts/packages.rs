@@ -1,0 +1,51 @@
+//! The part `packages`: containerd, Kubernetes, haproxy and keepalived.
+
+use platform::Role;
+
+use super::repositories::{self, Repositories};
+use crate::flows::up::Up;
+use crate::hosts::Hosts;
+use crate::part::Part;
+use crate::remote::{NO_TIME_LIMIT, Remote};
+use crate::run::{Outcome, Run, Verb};
+
+pub(in crate::flows::up) struct Packages;
+
+impl Part<Up> for Packages {
+    /// The check of the sources covers this part.
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        "packages"
+    }
+
+    fn hosts(&self, run: &Run, up: &Up) -> Hosts {
+        let hosts = run.selected().filter(|host| host.is_node() || host.has_role(Role::Lb));
+        super::upgrade::without_planned(run, up, &hosts)
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        install(run, up, hosts, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        install(run, up, hosts, Verb::Apply)
+    }
+}
+
+fn install(run: &mut Run, up: &Up, hosts: &Hosts, verb: Verb) -> Outcome {
+    let step = |name| Remote::node_step(name, verb).timeout(NO_TIME_LIMIT);
+    run.step(&hosts.new_nodes(), &step("containerd").arg(up.sources.containerd(run)))?;
+    // A node that has joined gets another version only in the rolling upgrade.
+    run.step(&hosts.joined(), &step("containerd"))?;
+    // repo-setup holds Docker's containerd at the version that is now installed.
+    if verb == Verb::Apply && up.selects(&Repositories) && up.sources.docker_key.path().is_some() {
+        repositories::set_up(run, up, &hosts.new_nodes(), verb)?;
+    }
+    run.step(&hosts.balancers(), &step("programs").arg("/usr/sbin/haproxy,/usr/sbin/keepalived"))?;
+    run.step(&hosts.nodes(), &step("packages"))
+}

@@ -1,0 +1,61 @@
+//! The part `repositories`: the package repositories of Kubernetes and Docker.
+
+use records::{Severity, Status};
+
+use crate::flows::up::Up;
+use crate::flows::up::sources::Nodes;
+use crate::hosts::Hosts;
+use crate::part::Part;
+use crate::remote::Remote;
+use crate::run::{Outcome, Run, Verb};
+
+const RENEWAL_FIX: &str = "before the next upgrade, get the renewed key with cluster-download(1), or give it with --key or --docker-key";
+
+pub(in crate::flows::up) struct Repositories;
+
+impl Part<Up> for Repositories {
+    /// The nodes that keep their repositories, since a signing key has expired.
+    type Checked = Hosts;
+
+    fn name(&self) -> &'static str {
+        "repositories"
+    }
+
+    fn hosts(&self, run: &Run, up: &Up) -> Hosts {
+        super::upgrade::without_planned(run, up, &run.selected().nodes())
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Hosts> {
+        // A joined node that is not upgraded takes no package from these repositories. An expired key must not keep the
+        // run from repairing it.
+        let settled = hosts.joined().without(&up.upgrading);
+        let (names, mut exempt) = (settled.name_set(), Vec::new());
+        for finding in run.findings.missing.iter_mut().filter(|finding| finding.check == "key-expired") {
+            if let Some(name) = names.get(finding.host()) {
+                (finding.status, finding.severity) = (Status::Warn, Severity::Medium);
+                finding.why += "; this node's repositories are left as they are";
+                finding.fix(RENEWAL_FIX);
+                exempt.push(*name);
+            }
+        }
+        Ok(hosts.named(exempt))
+    }
+
+    fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, exempt: Hosts) -> Outcome {
+        set_up(run, up, &hosts.without(&exempt), Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, exempt: Hosts) -> Outcome {
+        set_up(run, up, &hosts.without(&exempt), Verb::Apply)
+    }
+}
+
+pub(super) fn set_up(run: &mut Run, up: &Up, hosts: &Hosts, verb: Verb) -> Outcome {
+    for (nodes, hosts) in [(Nodes::New, hosts.new_nodes()), (Nodes::Joined, hosts.joined())] {
+        let args = up.sources.repository_args(nodes);
+        if !args.is_empty() {
+            run.step(&hosts, &Remote::command("repo-setup", verb).for_host().args(args))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! The part `runtime`: containerd's settings. Nodes that have joined change in a roll.
+
+use records::Change;
+
+use crate::flows::up::Up;
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::Remote;
+use crate::reply::{HostFinding, Hosted};
+use crate::roll::Roll;
+use crate::run::{Outcome, Run, Verb};
+
+const ROLL: &str = "runtime";
+
+pub(in crate::flows::up) struct Runtime;
+
+impl Part<Up> for Runtime {
+    /// The settings depend on the containerd that earlier parts install, so they are compared only in this part's turn.
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        "runtime"
+    }
+
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::default().on_nodes(&["runtime-config"])
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected().nodes()
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        run.step(&hosts.new_nodes(), &plan_command())?;
+        let pending = Pending::read(run, hosts)?;
+        run.findings.is_unresolved |= up.has_unfinished_roll(ROLL);
+        run.report_unresolved(&pending.changes);
+        run.report_unresolved(&pending.restarts);
+        Ok(())
+    }
+
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        let apply =
+            Remote::command("runtime-config", Verb::Apply).arg("--restart").for_host().tolerating_findings();
+        run.step(&hosts.new_nodes(), &apply)?;
+        let Pending { changes, restarts, blocked } = Pending::read(run, hosts)?;
+        let due = hosts.named(changes.iter().map(Hosted::host).chain(restarts.iter().map(Hosted::host)));
+        for name in due.named(blocked.names()).names() {
+            run.report
+                .message(format!("{name}: containerd keeps its settings until its findings are resolved"));
+        }
+        let due = if up.has_unfinished_roll(ROLL) { hosts.joined() } else { due }.without(&blocked);
+        if due.is_empty() {
+            return Ok(());
+        }
+        // Containers keep running while containerd restarts. So no drain is needed, and the only control plane stays up.
+        let check = format!("{} >/dev/null", run.check_line(&plan_command()));
+        run.roll_or_abort(
+            &due,
+            &Roll::new(ROLL, apply).options(&["--allow-downtime", "--check", &check, "--recheck"]),
+        )
+    }
+}
+
+fn plan_command() -> Remote {
+    Remote::command("runtime-config", Verb::Plan).for_host()
+}
+
+/// The plans of the joined nodes.
+struct Pending {
+    changes: Vec<Hosted<Change>>,
+    /// The findings of daemons that still run with earlier settings.
+    restarts: Vec<HostFinding>,
+    /// The nodes with a failure that no apply fixes, on which containerd might not start again.
+    blocked: Hosts,
+}
+
+impl Pending {
+    /// Prints the findings that a restart does not resolve.
+    fn read(run: &mut Run, hosts: &Hosts) -> Outcome<Self> {
+        let reply = run.query(&hosts.joined(), &plan_command())?;
+        let (restarts, findings): (Vec<_>, Vec<_>) =
+            reply.findings()?.into_iter().partition(|finding| finding.check == "restart");
+        let blocked = hosts.named(findings.iter().filter(|finding| finding.is_failing()).map(Hosted::host));
+        run.findings.is_unresolved |= !blocked.is_empty();
+        run.report.records(&findings);
+        Ok(Self { changes: reply.changes()?, restarts, blocked })
+    }
+}

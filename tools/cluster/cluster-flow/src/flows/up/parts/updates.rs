@@ -1,0 +1,100 @@
+//! The part `updates`: the job that commits new image tags to the charts.
+
+use data_encoding::BASE64;
+use platform::Platform;
+use serde_json::{Map, Value, json};
+
+use crate::flows::up::addon_files::StagedAddon;
+use crate::flows::up::{Up, sections};
+use crate::hosts::Hosts;
+use crate::part::Part;
+use crate::run::{Outcome, Run, Verb};
+
+pub(super) const ADDON: &str = "image-updates";
+const NAMESPACE: &str = "bareplane-updates";
+const TIMEOUT_S: u32 = 60;
+
+pub(super) struct Updates;
+
+impl Part<Up> for Updates {
+    type Checked = StagedAddon;
+
+    fn name(&self) -> &'static str {
+        "updates"
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        run.platform().image_updates.is_some() || run.has_remains_of(self.name())
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.seed().selected()
+    }
+
+    fn preflight(&self, run: &mut Run, _: &mut Up, _: &Hosts) -> Outcome<StagedAddon> {
+        let job = run.platform().image_updates.as_ref().map(|_| update_job(run.platform()));
+        let manifest = job.and_then(|job| run.or_local_problem(job)).map(|job| format!("{job:#}\n"));
+        StagedAddon::rendered(run, ADDON, NAMESPACE, TIMEOUT_S, manifest)
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, job: StagedAddon) -> Outcome {
+        job.converge(run, hosts, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, job: StagedAddon) -> Outcome {
+        job.converge(run, hosts, Verb::Apply)
+    }
+}
+
+/// Returns the manifest of the job that runs image-update(1). The job gets no credentials for Kubernetes, and of
+/// the document only what it needs.
+fn update_job(platform: &Platform) -> cli::Result<Value> {
+    let (mut data, mut logins) = (Map::new(), Map::new());
+    for name in ["charts", "registry"] {
+        let login = platform.logins.get(name).cloned().unwrap_or_default();
+        let mut settings = json!({"user": login.user});
+        let entries = [("secret", "token", "file:"), ("ca", "ca_file", "")]
+            .into_iter()
+            .zip(sections::read_login_files(&login)?);
+        for ((suffix, key, scheme), content) in entries.filter(|(_, content)| !content.is_empty()) {
+            data.insert(format!("{name}-{suffix}"), BASE64.encode(content.as_bytes()).into());
+            settings[key] = format!("{scheme}/settings/{name}-{suffix}").into();
+        }
+        logins.insert(name.into(), settings);
+    }
+    let updates = json!(platform.image_updates);
+    let settings = json!({"endpoints": {"charts": platform.endpoints.charts}, "logins": logins, "image_updates": updates});
+    data.insert("settings.json".into(), BASE64.encode(settings.to_string().as_bytes()).into());
+    let metadata = json!({"name": "image-update", "namespace": NAMESPACE, "labels": {"app.kubernetes.io/managed-by": "bareplane"}});
+    let container = json!({
+        "name": "image-update", "image": updates["image"],
+        "command": ["image-update", "--settings", "/settings/settings.json"],
+        "env": [{"name": "HOME", "value": "/tmp"}, {"name": "GIT_AUTHOR_NAME", "value": "image-update"},
+            {"name": "GIT_AUTHOR_EMAIL", "value": format!("image-update@{}.invalid", platform.cluster.name)}],
+        "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "512Mi"}},
+        "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
+            "capabilities": {"drop": ["ALL"]}},
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "volumeMounts": [{"name": "settings", "mountPath": "/settings", "readOnly": true},
+            {"name": "tmp", "mountPath": "/tmp"}],
+    });
+    let pod = json!({
+        "restartPolicy": "Never", "automountServiceAccountToken": false, "enableServiceLinks": false,
+        "securityContext": {"runAsNonRoot": true, "runAsUser": 65534, "runAsGroup": 65534, "fsGroup": 65534,
+            "seccompProfile": {"type": "RuntimeDefault"}},
+        "containers": [container],
+        "volumes": [{"name": "settings", "secret": {"secretName": "image-update", "defaultMode": 0o440}},
+            {"name": "tmp", "emptyDir": {}}],
+    });
+    Ok(json!({"apiVersion": "v1", "kind": "List", "items": [
+        {"apiVersion": "v1", "kind": "Namespace",
+            "metadata": {"name": NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},
+        {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data},
+        {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata,
+            "spec": {"podSelector": {}, "policyTypes": ["Ingress"]}},
+        {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata, "spec": {
+            "schedule": updates["schedule"], "concurrencyPolicy": "Forbid",
+            "successfulJobsHistoryLimit": 1, "failedJobsHistoryLimit": 3,
+            "jobTemplate": {"spec": {"backoffLimit": 0, "activeDeadlineSeconds": 900, "template": {"spec": pod}}}}},
+    ]}))
+}

@@ -1,0 +1,105 @@
+//! What the optional sections share: logins, changes on their servers, and the agents on the hosts.
+
+use std::path::PathBuf;
+use std::{env, fs};
+
+use cli::{Context, Error};
+use records::Status;
+use serde_json::Value;
+
+use crate::hosts::Hosts;
+use crate::local::words;
+use crate::remote::{Arg, HostFile, Remote};
+use crate::reply::{Hosted, Reply};
+use crate::run::{Outcome, Run, Stop, Verb};
+
+/// Returns the secret and the CA of a login; each is empty if there is none.
+pub(super) fn read_login_files(login: &platform::Login) -> cli::Result<[String; 2]> {
+    let secret = login.secret().map(|reference| {
+        let reference = reference.parse::<fault::SecretRef>();
+        cli::read_secret(&reference.map_err(|reason| Error::invalid("reading a login", reason))?)
+    });
+    let ca = login.ca_file.as_ref().map(|path| fs::read_to_string(path).context(format!("reading {path}")));
+    Ok([secret.transpose()?.unwrap_or_default(), ca.transpose()?.unwrap_or_default()])
+}
+
+/// Adds a local problem if the secret or CA of this server's login cannot be read.
+pub(super) fn check_login(run: &mut Run, server: &str) {
+    let result = run.platform().logins.get(server).map(read_login_files).transpose();
+    run.or_local_problem(result);
+}
+
+/// Plans or applies a document on a server, and prints the records with the server as their host. The undo journal stays
+/// on the operator's machine.
+pub(super) fn on_server(
+    run: &mut Run,
+    server: &str,
+    tool: &str,
+    verb: Verb,
+    args: &[impl AsRef<str>],
+) -> Outcome<Reply> {
+    let mut command = words(&[tool, verb.as_str(), "--platform", &run.work.snapshot()]);
+    if verb == Verb::Apply {
+        let state = env::var_os("XDG_STATE_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
+        let state = state.unwrap_or_else(|| env::home_dir().unwrap_or_default().join(".local/state"));
+        command.push(format!(
+            "--journal={}/bareplane/{}/undo/{tool}/objects.json",
+            state.display(),
+            run.cluster()
+        ));
+    }
+    let reply = run.try_local(&[command, words(args)].concat())?;
+    for line in reply.text.lines() {
+        match serde_json::from_str::<Value>(line) {
+            Ok(inner) if inner.get("host").is_none() => {
+                run.report.records(&[Hosted { host: Some(server.into()), inner }]);
+            }
+            _ => run.report.lines([line]),
+        }
+    }
+    run.findings.is_unresolved |= reply.status != 0;
+    match reply.status {
+        0 | 1 => {}
+        // An add-on of this run may bring the server.
+        3 if verb == Verb::Plan => {
+            let why = "the server is unavailable, so this plan lacks its changes";
+            let mut finding = run.finding(server, "server", why, "check its address in the document");
+            finding.status = Status::Unknown;
+            run.report.records(&[finding]);
+        }
+        status => return Err(Stop::Status(status)),
+    }
+    Ok(reply)
+}
+
+/// Reads the secrets and files that a section's agents need. A missing one is a local problem.
+pub(super) fn stage_agent_files(run: &mut Run, section: &str) -> Outcome<Vec<HostFile>> {
+    let (dir, snapshot, document) =
+        (run.work.create_dir(section)?, run.work.snapshot(), run.document.path.clone());
+    let reply = run.try_local(&[
+        "node-agents",
+        "stage",
+        "--only",
+        section,
+        "--out",
+        &dir,
+        "--snapshot",
+        &snapshot,
+        &document,
+    ])?;
+    run.findings.add_local_status(reply.status);
+    let mut files = Vec::new();
+    for entry in fs::read_dir(&dir).context("reading the agents' files")?.flatten() {
+        let content = fs::read(entry.path()).context("reading the agents' files")?;
+        files.push(run.stage(&format!("agents/{}", entry.file_name().display()), content)?);
+    }
+    Ok(files)
+}
+
+/// Sets up a section's agents with the files that were sent, or removes them if the section has left the document.
+pub(super) fn converge_agents(run: &mut Run, hosts: &Hosts, section: &str, verb: Verb) -> Outcome {
+    let command = Remote::command("node-agents", verb)
+        .args(["--only", section, "--tools-dir", &run.install_dir(), "--files"])
+        .arg(Arg::InRunDir("agents"));
+    run.step(hosts, &command.for_host().tolerating_findings())
+}

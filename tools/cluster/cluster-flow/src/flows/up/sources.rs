@@ -1,0 +1,258 @@
+//! The signing keys and Calico's manifest: which are given, which are downloaded, and which hosts get them.
+
+use serde::Deserialize;
+
+use super::parts::{Monitoring, Network, Packages, Repositories, Selection, Upgrade};
+use super::{Up, calico};
+use crate::hosts::Hosts;
+use crate::local::words;
+use crate::options::option;
+use crate::part::ListedPart;
+use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
+use crate::reply::HostFinding;
+use crate::run::{Outcome, Run, Stop, Verb};
+
+#[derive(clap::Args)]
+pub(super) struct SourceArgs {
+    #[arg(long)]
+    key: Option<String>,
+    #[arg(long)]
+    docker_key: Option<String>,
+    #[arg(long)]
+    mirror: Option<String>,
+    #[arg(long)]
+    docker_mirror: Option<String>,
+    #[arg(long)]
+    calico: Option<String>,
+}
+
+pub(super) struct Sources {
+    kubernetes_key: Source,
+    pub(super) docker_key: Source,
+    pub(super) calico: Source,
+    /// Calico's manifest with the document's pod network.
+    pub(super) calico_manifest: Option<HostFile>,
+    pub(super) mirror_args: Vec<String>,
+}
+
+pub(super) struct Source {
+    /// The name in cluster-download(1).
+    name: &'static str,
+    file_name: &'static str,
+    state: State,
+    /// Whether only the hosts have shown the need. Such a key is for new nodes: the others keep their repositories.
+    is_on_demand: bool,
+}
+
+enum State {
+    Unused,
+    Wanted,
+    Unavailable,
+    Staged { path: String, file: HostFile },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Nodes {
+    New,
+    Joined,
+}
+
+/// A record of cluster-download.
+#[derive(Deserialize)]
+pub(super) struct Download {
+    pub(super) name: String,
+    pub(super) path: String,
+}
+
+impl Source {
+    fn stage(&mut self, run: &mut Run, path: &str) {
+        let file = run.stage_copy(self.file_name, path);
+        self.state = run
+            .or_local_problem(file)
+            .map_or(State::Unavailable, |file| State::Staged { path: path.into(), file });
+    }
+
+    /// Returns the path of the user's or the downloaded file.
+    pub(super) fn path(&self) -> Option<&str> {
+        if let State::Staged { path, .. } = &self.state { Some(path) } else { None }
+    }
+
+    fn file_for(&self, nodes: Nodes) -> Option<&HostFile> {
+        match &self.state {
+            State::Staged { file, .. } if nodes == Nodes::New || !self.is_on_demand => Some(file),
+            _ => None,
+        }
+    }
+
+    fn is_wanted(&self) -> bool {
+        matches!(self.state, State::Wanted)
+    }
+
+    fn request_if(&mut self, is_needed: bool) {
+        if is_needed && matches!(self.state, State::Unused) {
+            (self.state, self.is_on_demand) = (State::Wanted, true);
+        }
+    }
+}
+
+impl Sources {
+    pub(super) fn new(run: &mut Run, selection: &Selection, args: SourceArgs) -> Self {
+        let runs = |part: &dyn ListedPart<Up>| selection.has(part) || selection.has(&Upgrade);
+        let (packages, cni) = (&run.platform().packages, run.platform().cluster.cni.as_ref());
+        let wants_kubernetes = packages.kubernetes.is_some() && runs(&Repositories);
+        let wants_docker = (packages.docker.is_some() || args.docker_mirror.is_some())
+            && (runs(&Repositories) || runs(&Packages));
+        let wants_calico = cni.is_some_and(|cni| cni.manifest.is_some()) && runs(&Network);
+        let mut source = |name, file_name, path: Option<String>, is_wanted| {
+            let state = if is_wanted { State::Wanted } else { State::Unused };
+            let mut source = Source { name, file_name, state, is_on_demand: false };
+            path.inspect(|path| source.stage(run, path));
+            source
+        };
+        Self {
+            kubernetes_key: source("kubernetes-key", "kubernetes.key", args.key, wants_kubernetes),
+            docker_key: source("docker-key", "docker.key", args.docker_key, wants_docker),
+            calico: source("calico", "calico-upstream.yaml", args.calico, wants_calico),
+            calico_manifest: None,
+            mirror_args: [option("mirror", args.mirror), option("docker-mirror", args.docker_mirror)]
+                .concat(),
+        }
+    }
+
+    pub(super) fn is_download_due(&self) -> bool {
+        [&self.kubernetes_key, &self.docker_key, &self.calico].iter().any(|source| source.is_wanted())
+    }
+
+    /// Downloads what is wanted so far. A plan saves nothing beside the document.
+    pub(super) fn download(&mut self, run: &mut Run) -> Outcome {
+        let mut wanted = vec![&mut self.kubernetes_key, &mut self.docker_key, &mut self.calico];
+        wanted.retain(|source| source.is_wanted());
+        if !wanted.is_empty() {
+            let names = wanted.iter().map(|source| source.name).collect::<Vec<_>>().join(",");
+            let out = option("out", run.is_plan().then(|| run.work.path("downloads")));
+            let downloads = match cluster_download(run, &names, &[self.mirror_args.clone(), out].concat())? {
+                (0 | 3, downloads) => downloads,
+                (1, _) => {
+                    return run.refuse(1, "refused before any change: a download is not the expected one");
+                }
+                (status, _) => return Err(Stop::Status(status)),
+            };
+            for source in wanted {
+                source.state = State::Unavailable;
+                if let Some(download) = downloads.iter().find(|download| download.name == source.name) {
+                    source.stage(run, &download.path);
+                } else if !source.is_on_demand {
+                    // For the others, the findings that have shown the need remain.
+                    let fix = "run cluster-download(1) where there is internet, and copy its files beside the document";
+                    run.add_missing(
+                        &run.cluster(),
+                        "download",
+                        format!("{} cannot be downloaded", source.name),
+                        fix,
+                    );
+                }
+            }
+        }
+        if let (Some(path), None) = (self.calico.path(), &self.calico_manifest) {
+            let manifest =
+                run.local_output(&["calico-cidr", "set", "--platform", &run.work.snapshot(), path])?;
+            self.calico_manifest = Some(run.stage("calico.yaml", manifest)?);
+        }
+        Ok(())
+    }
+
+    /// Returns the version of containerd that new nodes need; empty if any will do.
+    pub(super) fn containerd(&self, run: &Run) -> String {
+        let cluster = &run.platform().cluster;
+        let default = node::wanted_containerd(minor(&cluster.kubernetes), self.docker_key.path().is_some());
+        cluster
+            .runtime
+            .as_ref()
+            .map(|runtime| runtime.containerd.as_str())
+            .or(default)
+            .unwrap_or_default()
+            .to_owned()
+    }
+
+    /// Returns the repositories that these nodes get, and the options with their keys.
+    pub(super) fn keys(&self, nodes: Nodes) -> (Vec<&'static str>, Vec<Arg>) {
+        let keys =
+            [("kubernetes", "--key=", &self.kubernetes_key), ("docker", "--docker-key=", &self.docker_key)];
+        keys.into_iter()
+            .filter_map(|(name, option, key)| Some((name, Arg::File(option, key.file_for(nodes)?.clone()))))
+            .unzip()
+    }
+
+    /// Returns the arguments of repo-setup for these nodes; none if they get no repository.
+    pub(super) fn repository_args(&self, nodes: Nodes) -> Vec<Arg> {
+        let (names, mut args) = self.keys(nodes);
+        if !names.is_empty() {
+            args.push(format!("--repos={}", names.join(",")).into());
+            args.extend(self.mirror_args.iter().cloned().map(Arg::from));
+        }
+        args
+    }
+}
+
+/// Runs cluster-download, prints its findings, and returns its status and files.
+pub(super) fn cluster_download(
+    run: &mut Run,
+    names: &str,
+    options: &[String],
+) -> Outcome<(u8, Vec<Download>)> {
+    let command =
+        words(&["cluster-download", "--only", names, "--snapshot", &run.work.snapshot(), &run.document.path]);
+    let reply = run.try_local(&[&command[..], options].concat())?;
+    run.report.lines(reply.without("download"));
+    Ok((reply.status, reply.records("download")?))
+}
+
+/// Checks the package sources, and downloads what the hosts and the cluster turn out to lack.
+pub(super) fn check_and_complete(run: &mut Run, up: &mut Up) -> Outcome {
+    let hosts = run.selected();
+    let mut of_new_nodes = check_packages(run, up, &hosts.new_nodes(), Some(Nodes::New))?;
+    let of_joined = check_packages(run, up, &hosts.joined(), Some(Nodes::Joined))?;
+    let of_balancers = check_packages(run, up, &hosts.balancers().without(&hosts.nodes()), None)?;
+    if up.selects(&Repositories) {
+        let lacks =
+            |check: &str| of_new_nodes.iter().any(|finding| finding.is_failing() && finding.check == check);
+        up.sources.kubernetes_key.request_if(lacks("kubernetes-packages"));
+        up.sources.docker_key.request_if(lacks("containerd"));
+    }
+    let needs_manifest = calico::needs_upstream_manifest(run, up)?;
+    up.sources.calico.request_if(needs_manifest);
+    let repositories = up.sources.keys(Nodes::New).0;
+    up.sources.download(run)?;
+    if up.sources.keys(Nodes::New).0 != repositories {
+        of_new_nodes = check_packages(run, up, &hosts.new_nodes(), Some(Nodes::New))?;
+    }
+    run.findings.missing.extend([of_new_nodes, of_joined, of_balancers].concat());
+    Ok(())
+}
+
+/// Checks the keys, and that the repositories will have the packages that the hosts lack.
+fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -> Outcome<Vec<HostFinding>> {
+    let roles = match (up.selects(&Packages), up.selects(&Monitoring) && run.platform().monitoring.is_some())
+    {
+        (false, _) => "",
+        (true, false) => "{roles}",
+        (true, true) => "{roles},monitored",
+    };
+    let setup = nodes
+        .filter(|_| up.selects(&Repositories))
+        .map(|nodes| up.sources.repository_args(nodes))
+        .unwrap_or_default();
+    if roles.is_empty() && setup.is_empty() {
+        return Ok(Vec::new());
+    }
+    let containerd = nodes.map(|_| up.sources.containerd(run)).unwrap_or_default();
+    let command = Remote::node_step("sources", Verb::Plan)
+        .using(if setup.is_empty() { &[] } else { &["repo-setup"] })
+        .args(["{name}", roles, "{kubernetes}", &containerd])
+        .args(setup);
+    Ok(run.query(hosts, &command.timeout(NO_TIME_LIMIT))?.findings()?)
+}
+
+pub(super) fn minor(version: &str) -> u64 {
+    version.split('.').nth(1).and_then(|minor| minor.parse().ok()).unwrap_or_default()
+}

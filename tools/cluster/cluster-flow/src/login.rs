@@ -1,0 +1,173 @@
+//! Logs in to the hosts, reads their state, and takes the cluster's lock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use cluster_records::SshError;
+use serde::Deserialize;
+
+use crate::hosts::{Host, Hosts};
+use crate::lock::LockRequest;
+use crate::remote::Remote;
+use crate::reply::{HostFinding, HostResult, Outline, Reply};
+use crate::run::{Outcome, Run};
+
+/// The record of `host.sh state`.
+#[derive(Clone, Deserialize)]
+pub(crate) struct HostState {
+    #[serde(rename = "joined")]
+    pub(crate) has_joined: bool,
+    /// The CA certificate that the host trusts, in base64.
+    pub(crate) ca: String,
+    uid: u32,
+    #[serde(default, rename = "roll")]
+    pub(crate) has_unfinished_roll: bool,
+    /// The optional parts that were applied to the host, separated by spaces.
+    #[serde(default)]
+    sections: String,
+    /// The virtual addresses that the host holds.
+    #[serde(default)]
+    pub(crate) vips: Vec<IpAddr>,
+}
+
+impl HostState {
+    /// A login shell may print a banner before the record.
+    fn find(result: &HostResult) -> Option<Self> {
+        let mut lines = result.stdout.as_deref().filter(|_| result.error.is_none())?.lines();
+        serde_json::from_str(lines.find(|line| Outline::parse(line).record == "node-state")?).ok()
+    }
+}
+
+impl Run {
+    /// Reads each host's state. A selected host without a login is a missing prerequisite, but a worker that is down
+    /// is only left out.
+    pub(crate) fn log_in(&mut self) -> Outcome {
+        let hosts = self.hosts();
+        let vips = self.platform().network.vips.iter().map(IpAddr::to_string);
+        let command =
+            Remote::host_script("state").arg("plan").args(vips).timeout("2m").fan_options(&["--retry", "1"]);
+        let reply = self.fan_out(&hosts, &command)?;
+        let results = reply.results()?;
+        if results.is_empty() && !hosts.is_empty() {
+            self.report.messages(&reply.messages);
+            return self
+                .stop_with(&Reply { status: if reply.status == 0 { 3 } else { reply.status }, ..reply });
+        }
+        let by_name: BTreeMap<_, _> = results.iter().map(|result| (result.host.as_str(), result)).collect();
+        for host in self.inventory.iter_mut() {
+            host.state = by_name
+                .get(host.name())
+                .and_then(|result| HostState::find(result))
+                .filter(|state| state.uid == 0);
+        }
+        self.has_logged_in = true;
+        let (mut down, mut failed) = (Vec::new(), BTreeSet::new());
+        for host in self.inventory.selected().filter(|host| host.state.is_none()).iter() {
+            let Some(result) = by_name.get(host.name()).copied() else { continue };
+            failed.extend(result.error.and(Some(&result.host)));
+            if host.is_only_worker() && is_down(result) {
+                down.push((result, 3));
+            } else {
+                self.findings.missing.push(self.login_finding(host, result));
+            }
+        }
+        if !self.report.is_text() {
+            let has_failed =
+                |line: &&str| Outline::parse(line).host.is_some_and(|host| failed.contains(&host));
+            self.report.lines(reply.text.lines().filter(has_failed));
+        }
+        self.leave_out(down);
+        Ok(())
+    }
+
+    /// Logs in, and takes the lock for an apply. The state is then read again, since another run may just have ended.
+    pub(crate) fn log_in_and_lock(&mut self) -> Outcome {
+        self.log_in()?;
+        self.lock()?;
+        if self.has_lock { self.log_in() } else { Ok(()) }
+    }
+
+    /// Takes the cluster's lock, unless this is a plan. If no host is reachable, the flow's first command says why.
+    pub(crate) fn lock(&mut self) -> Outcome {
+        let hosts: Hosts = self.hosts().filter(|host| !host.is_only_worker());
+        if self.is_plan() || hosts.is_empty() {
+            return Ok(());
+        }
+        let control_path = &self.control_path();
+        self.has_lock = self.system.lock(&LockRequest {
+            flow: &self.flow,
+            hosts: &hosts,
+            options: &self.options,
+            control_path,
+        })?;
+        if self.has_lock {
+            self.host_dirs.mark_locked();
+        } else if self.has_logged_in {
+            return self
+                .refuse(3, "no host can hold the cluster's lock; it needs flock(1) and a writable /run");
+        }
+        Ok(())
+    }
+
+    /// Whether a host has something that this optional part has installed.
+    pub(crate) fn has_remains_of(&self, part: &str) -> bool {
+        let mut states = self.inventory.iter().filter_map(|host| host.state.as_ref());
+        states.any(|state| state.sections.split(' ').any(|name| name == part))
+    }
+
+    fn login_finding(&self, host: &Host, result: &HostResult) -> HostFinding {
+        let uses_sudo = self.options.become_root || host.entry.ssh.sudo;
+        let (check, why, fix) = match result.error {
+            Some(SshError::HostKey)
+                if result.reason.as_deref().is_some_and(ssh::classify::is_changed_key) =>
+            {
+                (
+                    "host-key",
+                    "the host's key has changed",
+                    "if the host was reinstalled, remove its old key with `ssh-keygen -R`",
+                )
+            }
+            Some(SshError::HostKey) => (
+                "host-key",
+                "the host's key is not known",
+                "add it to known_hosts, or trust it now with --accept-new",
+            ),
+            Some(SshError::Auth) => (
+                "login",
+                "the host refuses the login",
+                "set defaults.ssh.user and defaults.ssh.key, or load the key into an agent",
+            ),
+            _ if is_down(result) => (
+                "unreachable",
+                "the host is unreachable, and is not only a worker",
+                "bring it back, or leave it out with --select",
+            ),
+            // sudo refuses with status 1; the shell does not find it with 127.
+            _ if uses_sudo && matches!(result.rc, Some(1 | 127)) => (
+                "root",
+                "sudo does not run bash as root",
+                "install both, and set defaults.ssh.sudo_password or allow this user NOPASSWD; or log in as root",
+            ),
+            _ if HostState::find(result).is_some() => (
+                "root",
+                "the ssh user is not root",
+                "set defaults.ssh.sudo or add --become, or log in as root",
+            ),
+            _ => (
+                "login",
+                "the host does not run a bash script",
+                "install bash, and give the user a login shell",
+            ),
+        };
+        let mut finding = self.finding(host.name(), check, why, fix);
+        if !matches!(result.error, None | Some(SshError::HostKey | SshError::Auth)) {
+            finding.current = Some(result.failure_reason());
+        }
+        finding
+    }
+}
+
+fn is_down(result: &HostResult) -> bool {
+    !matches!(result.error, None | Some(SshError::HostKey | SshError::Auth))
+        && matches!(result.rc, None | Some(255))
+}

@@ -1,0 +1,141 @@
+//! A part of a flow, and the order in which a list of parts runs.
+
+use platform::Role;
+
+use crate::hosts::Hosts;
+use crate::run::{Outcome, Run};
+
+/// One job of a flow. `F` holds the flow's options, and the facts that its parts share.
+pub(crate) trait Part<F> {
+    /// The result of the preflight, without which the part cannot be planned or applied.
+    type Checked;
+
+    /// Returns the name in the progress line and in `--part`; an empty one for a part that is not announced.
+    fn name(&self) -> &str;
+
+    /// Whether the part has any work in such a run.
+    fn is_needed(&self, _: &Run) -> bool {
+        true
+    }
+
+    /// Returns the commands that cluster-up looks for before any change.
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::default()
+    }
+
+    fn hosts(&self, run: &Run, flow: &F) -> Hosts;
+
+    /// Finds out what is to be done, and adds findings for all that would stop it. Changes nothing.
+    fn preflight(&self, run: &mut Run, flow: &mut F, hosts: &Hosts) -> Outcome<Self::Checked>;
+
+    /// Prints the changes that `apply` would make.
+    fn plan(&self, run: &mut Run, flow: &mut F, hosts: &Hosts, checked: Self::Checked) -> Outcome;
+
+    /// Makes the changes. The next run must be able to finish them after an interruption at any point.
+    fn apply(&self, run: &mut Run, flow: &mut F, hosts: &Hosts, checked: Self::Checked) -> Outcome;
+}
+
+/// The commands that a part runs.
+#[derive(Default)]
+pub(crate) struct Commands {
+    /// The area that installs them, if it is not `cluster`.
+    pub(crate) area: Option<&'static str>,
+    pub(crate) local: Vec<&'static str>,
+    /// The commands on the hosts, each for one role or for all hosts.
+    pub(crate) remote: Vec<(Option<Role>, &'static str)>,
+}
+
+impl Commands {
+    pub(crate) fn of_area(area: &'static str) -> Self {
+        Self { area: Some(area), ..Self::default() }
+    }
+
+    pub(crate) fn locally_if(mut self, is_needed: bool, names: &[&'static str]) -> Self {
+        self.local.extend(names.iter().filter(|_| is_needed));
+        self
+    }
+
+    pub(crate) fn on_all(mut self, names: &[&'static str]) -> Self {
+        self.remote.extend(names.iter().map(|name| (None, *name)));
+        self
+    }
+
+    pub(crate) fn on(mut self, role: Role, names: &[&'static str]) -> Self {
+        self.remote.extend(names.iter().map(|name| (Some(role), *name)));
+        self
+    }
+
+    pub(crate) fn on_nodes(self, names: &[&'static str]) -> Self {
+        self.on(Role::ControlPlane, names).on(Role::Worker, names)
+    }
+}
+
+/// A part that has its preflight's result, and can be planned or applied.
+type ReadyPart<'a, F> = Box<dyn FnOnce(&mut Run, &mut F) -> Outcome + 'a>;
+
+/// A [`Part`] without the type of its result, so that different parts fit into one list.
+pub(crate) trait ListedPart<F> {
+    fn title(&self) -> &str;
+    fn takes_part(&self, run: &Run) -> bool;
+    fn required_commands(&self, run: &Run) -> Commands;
+    fn prepare(&self, run: &mut Run, flow: &mut F) -> Outcome<ReadyPart<'_, F>>;
+}
+
+impl<F, P: Part<F, Checked: 'static>> ListedPart<F> for P {
+    fn title(&self) -> &str {
+        self.name()
+    }
+
+    fn takes_part(&self, run: &Run) -> bool {
+        self.is_needed(run)
+    }
+
+    fn required_commands(&self, run: &Run) -> Commands {
+        self.commands(run)
+    }
+
+    fn prepare(&self, run: &mut Run, flow: &mut F) -> Outcome<ReadyPart<'_, F>> {
+        let hosts = self.hosts(run, flow);
+        let checked = self.preflight(run, flow, &hosts)?;
+        Ok(Box::new(move |run, flow| {
+            // An earlier part may have left a worker out.
+            let hosts = run.available(&hosts);
+            if !self.name().is_empty() {
+                run.report.progress(self.name(), hosts.len());
+            }
+            if run.is_plan() {
+                self.plan(run, flow, &hosts, checked)
+            } else {
+                self.apply(run, flow, &hosts, checked)
+            }
+        }))
+    }
+}
+
+pub(crate) type Parts<'a, F> = [&'a dyn ListedPart<F>];
+
+impl Run {
+    fn count_steps<F>(&self, parts: &Parts<F>) -> usize {
+        parts.iter().filter(|part| part.takes_part(self) && !part.title().is_empty()).count()
+    }
+
+    /// Announces the preflight as the step before these parts.
+    pub(crate) fn announce_preflight<F>(&mut self, name: &str, parts: &Parts<F>) {
+        self.report.set_remaining_steps(1 + self.count_steps(parts));
+        self.report.progress(name, self.hosts().len());
+    }
+
+    /// Runs the preflights of all parts. Unless a finding forbids it, then plans or applies the parts in order.
+    pub(crate) fn run_parts<F>(&mut self, flow: &mut F, parts: &Parts<F>) -> Outcome {
+        let mut ready_parts = Vec::new();
+        for part in parts {
+            if part.takes_part(self) {
+                ready_parts.push(part.prepare(self, flow)?);
+            }
+        }
+        self.finish_preflight()?;
+        self.is_applying = !self.is_plan();
+        self.report.set_remaining_steps(self.count_steps(parts));
+        ready_parts.into_iter().try_for_each(|part| part(self, flow))
+    }
+}

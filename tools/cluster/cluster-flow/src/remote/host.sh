@@ -1,0 +1,129 @@
+#!/bin/bash
+# The steps of a flow that must work before Bareplane's commands do. The first argument names the function.
+set -euo pipefail
+shopt -s nullglob
+
+RUNS=/run/bareplane
+STATE=/var/lib/bareplane
+# The age after which the directory of a run without the lock counts as abandoned.
+MAX_AGE_MINUTES=360
+
+# state plan [VIP…]: prints whether this host has joined, the CA that it trusts, the optional parts that were applied to
+# it, and the virtual addresses that it holds.
+state() {
+  local joined=false roll=false journal=$STATE/node-roll/journal.json ca="" name sections="" vip vips=""
+  [ ! -e /etc/kubernetes/kubelet.conf ] || [ -e $STATE/kubeadm/init ] || [ -e $STATE/kubeadm/join ] || joined=true
+  [ ! -r /etc/kubernetes/pki/ca.crt ] || ca=$(base64 -w0 /etc/kubernetes/pki/ca.crt)
+  [ ! -e $journal ] || grep -q '"is_finished": *true' $journal || roll=true
+  for name in monitoring logging; do [ ! -e /etc/systemd/system/multi-user.target.d/50-bareplane-$name.conf ] || sections+=" $name"; done
+  for name in "$STATE"/addons/*; do
+    case ${name##*/} in image-updates) sections+=" updates" ;; bareplane-logs) sections+=" logging" ;; *) sections+=" addons" ;; esac
+  done
+  for vip in "${@:2}"; do [ -z "$(ip -o address show to "$vip" 2>/dev/null)" ] || vips+=,\"$vip\"; done
+  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s]}\n' \
+    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}"
+}
+
+# is_in_use ID: whether a process names the run's directory. A step continues when its run is interrupted.
+is_in_use() { echo "bareplane/run-$1" | grep -qsFf - /proc/[0-9]*/cmdline; }
+
+# delete ID: the paths are relative, so that these commands do not count as users of the directory.
+delete() {
+  local parent
+  for parent in $RUNS $STATE; do
+    [ -d "$parent/run-$1" ] || continue
+    cd "$parent"
+    [ ! -d "run-$1/bin" ] || umount -l "run-$1/bin" 2>/dev/null || true
+    rm -rf --one-file-system "run-$1"
+  done
+}
+
+# remove ID: deletes the run's directories as soon as its last step has ended.
+remove() {
+  for _ in 1 2 3 4 5; do
+    is_in_use "$1" || { delete "$1" && return; }
+    sleep 0.2
+  done
+  (trap '' HUP && while is_in_use "$1"; do sleep 1; done && delete "$1") &>/dev/null &
+}
+
+# create ID: creates the run's directory, and deletes those of killed runs. Only one run holds the lock.
+create() {
+  local path other
+  DIR=$RUNS/run-$1
+  [ ! -d "$DIR" ] || return 0
+  for path in {"$RUNS","$STATE"}/run-*; do
+    other=${path##*/run-}
+    if [[ $other == *-locked ]]; then [[ $1 == *-locked ]]; else [ -n "$(find "$path" -maxdepth 0 -mmin +$MAX_AGE_MINUTES 2>/dev/null)" ]; fi || continue
+    is_in_use "$other" || delete "$other"
+  done
+  umask 022
+  [ -d $RUNS ] || mkdir -p $RUNS
+  mkdir -m 0700 "$DIR"
+}
+
+# link ID DIR NAME=SHA256…: prepares the run's bin/, and links these commands of DIR into it if all have their checksum.
+link() {
+  local entry paths=() expected=()
+  create "$1"
+  mkdir -p "$DIR/bin"
+  # Debian mounts /run with noexec.
+  [[ $(findmnt -no OPTIONS -T "$DIR/bin") != *noexec* ]] || mount -t tmpfs -o mode=0700 bareplane "$DIR/bin"
+  for entry in "${@:3}"; do
+    [ -x "$2/${entry%=*}" ] || return 0
+    paths+=("$2/${entry%=*}") expected+=("${entry#*=}  $2/${entry%=*}")
+  done
+  printf '%s\n' "${expected[@]}" | sha256sum --check --status || return 0
+  ln -sf "${paths[@]}" "$DIR/bin"
+  echo '{"record":"linked"}'
+}
+
+# find_step ID DIR: links the best node-step that runs here into the run's directory. A copied one may be for another
+# architecture, and an installed one of an earlier release.
+find_step() {
+  local path help found="" is_current=false is_beside=false
+  create "$1"
+  for path in {"$2","$DIR/bin"}/node-step $(PATH=$PATH:/usr/local/bin type -aP node-step); do
+    help=$("$path" --help 2>/dev/null) || continue
+    [[ $help != *--document* ]] || { found=$path is_current=true && break; }
+    found=${found:-$path}
+  done
+  [ -n "$found" ] || [ ! -e "$DIR/bin/node-step" ] || {
+    printf '%s\n' "no node-step runs on this host ($(uname -m)), in $2 or the PATH" "hint: install this release of Bareplane there" >&2
+    exit 3
+  }
+  [ -z "$found" ] || ln -sf "$found" "$DIR/node-step"
+  [ "${found:-$2/node-step}" != "$2/node-step" ] || is_beside=true
+  printf '{"record":"node-step","is_beside":%s,"is_current":%s}\n' $is_beside $is_current
+}
+
+# report CURRENT WHY FIX: prints a finding. CURRENT may be empty.
+report() {
+  local text fields=()
+  for text; do
+    text=${text//\\/\\\\} && text=${text//\"/\\\"}
+    if [ -n "$text" ]; then fields+=("\"${text//[[:cntrl:]]/ }\""); else fields+=(null); fi
+  done
+  printf '{"record":"finding","tool":"cluster-up","target":"%s","check":"commands","status":"fail","severity":"high",' "$HOSTNAME"
+  printf '"file":null,"line":null,"current":%s,"want":null,"why":%s,"fix":%s,"ref":null}\n' "${fields[@]}"
+}
+
+# commands DIR ROLES [ROLE:]NAME…: reports the commands that a host with these roles lacks in DIR.
+commands() {
+  local name absent=()
+  for name in "${@:3}"; do
+    [[ $name != *:* || ,$2, == *,"${name%:*}",* ]] || continue
+    [[ -x $1/${name#*:} || " ${absent[*]} " == *" ${name#*:} "* ]] || absent+=("${name#*:}")
+  done
+  [ ${#absent[@]} = 0 ] || report "" "$1 lacks ${absent[*]}" "install Bareplane there, or leave out --commands to have them copied"
+}
+
+# runnable PATH: reports a copied command that cannot run on this host.
+runnable() {
+  local output
+  output=$("$1" --version 2>&1) || report "${output##*$'\n'}" "the local commands do not run on this host ($(uname -m))" \
+    "install Bareplane for its architecture and C library on the hosts, and use --commands"
+}
+
+# This script arrives on standard input, so its commands must not read from there.
+"$@" </dev/null

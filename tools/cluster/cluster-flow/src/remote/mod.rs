@@ -1,0 +1,148 @@
+//! Runs commands on the hosts, through ssh-fan. A command's files and programs are sent when it first needs them.
+
+mod command;
+mod directory;
+mod programs;
+mod results;
+
+pub(crate) use command::{ADMIN_CONF, Arg, CA_CERTIFICATE, NO_TIME_LIMIT, Remote};
+pub(crate) use directory::{HostDirs, HostFile, SHARED_DIR};
+pub(crate) use results::{Negative, abridge};
+
+use self::command::Program;
+use crate::hosts::Hosts;
+use crate::local::{Started, words};
+use crate::reply::{HostResult, Reply};
+use crate::run::{Outcome, Run, Stop};
+
+/// A command that is running on hosts.
+pub(crate) struct RemoteCall {
+    pub(crate) started: Started,
+    command: Remote,
+}
+
+impl Run {
+    /// Plans or applies a change, and prints the hosts' records. A failure ends the run, or leaves a worker out.
+    pub(crate) fn step(&mut self, hosts: &Hosts, command: &Remote) -> Outcome {
+        let reply = self.try_on(hosts, command, command.negative)?;
+        self.pass_on(&reply)
+    }
+
+    /// Runs a command whose status 1 is an answer, and returns its records.
+    pub(crate) fn query(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Reply> {
+        let started = self.start_on(hosts, command)?;
+        self.finish_query(started)
+    }
+
+    /// Runs a command, and prints its messages. Returns its records, and the status with which it would end the run.
+    pub(crate) fn try_on(&mut self, hosts: &Hosts, command: &Remote, negative: Negative) -> Outcome<Reply> {
+        let started = self.start_on(hosts, command)?;
+        self.finish_on(started, negative)
+    }
+
+    /// Starts a command that prints records, so that another can run meanwhile.
+    pub(crate) fn start_on(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<RemoteCall> {
+        let command = command.clone().fan_options(&["--records"]);
+        Ok(RemoteCall { started: self.start_fan_out(hosts, &command)?, command })
+    }
+
+    /// The second half of [`Self::try_on`].
+    pub(crate) fn finish_on(&mut self, call: RemoteCall, negative: Negative) -> Outcome<Reply> {
+        let reply = call.started.wait()?;
+        self.print_messages(&reply.messages, &*call.command.is_expected);
+        Ok(self.evaluate_results(negative, &reply))
+    }
+
+    /// The second half of [`Self::query`].
+    pub(crate) fn finish_query(&mut self, call: RemoteCall) -> Outcome<Reply> {
+        let reply = self.finish_on(call, Negative::Answer)?;
+        if reply.status == 0 { Ok(reply) } else { self.stop_with(&reply) }
+    }
+
+    /// Runs a command on one host, and returns its result with the output. Prints nothing.
+    pub(crate) fn result_of(&mut self, host: &Hosts, command: &Remote) -> Outcome<HostResult> {
+        let reply = self.fan_out(host, &command.clone().fan_options(&["--limit-output", "67108864"]))?;
+        reply.results()?.pop().ok_or_else(|| {
+            self.report.messages(&reply.messages);
+            Stop::Status(3)
+        })
+    }
+
+    /// Returns the output of a command on one host; `None` if it fails.
+    pub(crate) fn try_output(&mut self, host: &Hosts, command: &Remote) -> Outcome<Option<String>> {
+        Ok(self.result_of(host, command)?.into_output().ok())
+    }
+
+    /// Returns the output of a command on one host. A failure ends the run.
+    pub(crate) fn output(&mut self, host: &Hosts, command: &Remote) -> Outcome<String> {
+        self.result_of(host, command)?.into_output().or_else(|message| self.refuse(3, message))
+    }
+
+    /// Copies local files to the hosts. A `target` that ends with a slash is a directory.
+    pub(crate) fn copy(&mut self, hosts: &Hosts, sources: &[String], target: &str) -> Outcome {
+        let args = [&words(&["--host-timeout", "2h"])[..], sources, &[target.to_owned()]].concat();
+        let reply = self.ssh_fan(&self.available(hosts), "copy", &args)?.wait()?;
+        self.print_messages(&reply.messages, &|_| false);
+        let reply = self.evaluate_results(Negative::Failure, &reply);
+        self.pass_on(&reply)
+    }
+
+    fn pass_on(&mut self, reply: &Reply) -> Outcome {
+        self.report.lines(reply.text.lines());
+        if reply.status == 0 { Ok(()) } else { Err(Stop::Status(reply.status)) }
+    }
+
+    /// Runs a command, and returns ssh-fan's own output and status.
+    pub(crate) fn fan_out(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Reply> {
+        self.start_fan_out(hosts, command)?.wait()
+    }
+
+    fn start_fan_out(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Started> {
+        if self.available(hosts).is_empty() {
+            return Ok(Started::default());
+        }
+        self.provide_programs(hosts, command)?;
+        let mut command = command.clone();
+        command.pass_document_on_stdin(self.local_path(&HostFile::document()));
+        self.provide_files(hosts, &command)?;
+        let hosts = self.available(hosts);
+        let (verb, args) = self.fan_args(&hosts, &command)?;
+        self.ssh_fan(&hosts, verb, &args)
+    }
+
+    /// Returns ssh-fan's subcommand and its arguments.
+    fn fan_args(&self, hosts: &Hosts, command: &Remote) -> cli::Result<(&'static str, Vec<String>)> {
+        let mut args = command.fan_options.clone();
+        args.extend(command.stdin.iter().flat_map(|path| ["--stdin".to_owned(), path.clone()]));
+        let (verb, program) = match &command.program {
+            Program::Script(text) => ("script", vec![self.work.write_unique("script", text)?]),
+            Program::System(name) => ("run", words(&["--", name])),
+            Program::Command(name) => ("run", words(&["--", &format!("{}/{name}", self.commands_dir())])),
+            Program::NodeStep { .. } => {
+                ("run", [words(&["--"]), self.node_step_words(hosts, command)].concat())
+            }
+        };
+        Ok((verb, [args, program, command.render_args(&self.host_dirs.path())].concat()))
+    }
+
+    fn ssh_fan(&self, hosts: &Hosts, verb: &str, args: &[String]) -> Outcome<Started> {
+        if hosts.is_empty() {
+            return Ok(Started::default());
+        }
+        let (program, args) = (words(&["ssh-fan", verb]), [&self.options.ssh_words(), args].concat());
+        self.trace(|| {
+            let inventory = words(&["inventory", "select", &self.selector(hosts), &self.document.path]);
+            [inventory, [&program[..], &args].concat()]
+                .map(|words| self.work.command_line(&words))
+                .join(" | ")
+        });
+        self.require_programs(&["ssh"])?;
+        let file = self.work.write_unique("hosts", &hosts.to_records()?)?;
+        let connection = words(&["--hosts", &file, "--control-path", &self.control_path(), "--keep", "2m"]);
+        self.start_program(&[program, connection, args].concat(), None)
+    }
+
+    pub(crate) fn control_path(&self) -> String {
+        self.work.path("ssh")
+    }
+}

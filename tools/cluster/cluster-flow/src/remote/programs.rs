@@ -1,0 +1,212 @@
+//! Brings Bareplane's commands to the hosts. Only an apply that has passed its preflight installs them; before that,
+//! they are in the run's directory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use cli::Context;
+use serde::Deserialize;
+
+use super::command::Program;
+use super::{Negative, Remote};
+use crate::hosts::Hosts;
+use crate::local::words;
+use crate::reply::Reply;
+use crate::run::{Outcome, Run};
+
+const INSTALL_DIR: &str = "/usr/local/bin";
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Location {
+    Temporary,
+    Installed,
+}
+
+#[derive(Default)]
+pub(super) struct Programs {
+    /// The hosts that have each command.
+    present: BTreeMap<(Location, &'static str), BTreeSet<String>>,
+    /// The hosts whose installed commands differ from the local ones.
+    outdated: BTreeSet<String>,
+    node_steps: BTreeMap<String, NodeStep>,
+}
+
+/// The record of `host.sh link`.
+#[derive(Deserialize)]
+struct Linked {
+    host: String,
+}
+
+/// The record of `host.sh find_step`.
+#[derive(Deserialize)]
+struct NodeStep {
+    host: String,
+    /// Whether it is in the directory of the other commands.
+    is_beside: bool,
+    /// Whether it takes the run's document and directory.
+    is_current: bool,
+}
+
+impl Programs {
+    fn lacking(
+        &self,
+        hosts: &Hosts,
+        location: Location,
+        names: &[&'static str],
+    ) -> (Hosts, Vec<&'static str>) {
+        let lacks =
+            |host: &str, name| self.present.get(&(location, name)).is_none_or(|hosts| !hosts.contains(host));
+        let names: Vec<_> =
+            names.iter().copied().filter(|name| hosts.names().any(|host| lacks(host, name))).collect();
+        (hosts.filter(|host| names.iter().any(|name| lacks(host.name(), name))), names)
+    }
+
+    fn add(&mut self, hosts: &Hosts, location: Location, names: &[&'static str]) {
+        for name in names {
+            self.present.entry((location, name)).or_default().extend(hosts.names().map(str::to_owned));
+        }
+    }
+}
+
+impl Run {
+    /// Returns the directory from which the hosts' units run the commands.
+    pub(crate) fn install_dir(&self) -> String {
+        self.options.commands.clone().unwrap_or_else(|| INSTALL_DIR.to_owned())
+    }
+
+    /// Returns the directory from which this run starts the commands now.
+    pub(crate) fn commands_dir(&self) -> String {
+        self.dir_of(self.location())
+    }
+
+    fn location(&self) -> Location {
+        if self.is_applying { Location::Installed } else { Location::Temporary }
+    }
+
+    fn location_of(&self, command: &Remote) -> Location {
+        if matches!(command.program, Program::NodeStep { is_standalone: true }) {
+            Location::Temporary
+        } else {
+            self.location()
+        }
+    }
+
+    fn dir_of(&self, location: Location) -> String {
+        if location == Location::Temporary && self.options.commands.is_none() {
+            self.temporary_dir()
+        } else {
+            self.install_dir()
+        }
+    }
+
+    fn temporary_dir(&self) -> String {
+        format!("{}/bin", self.host_dirs.path())
+    }
+
+    /// Copies local commands to [`Self::commands_dir`], unless the hosts have their own.
+    pub(crate) fn provide_commands(&mut self, hosts: &Hosts, names: &[&'static str]) -> Outcome {
+        if self.options.commands.is_some() {
+            Ok(())
+        } else {
+            self.copy_programs(hosts, self.location(), names)
+        }
+    }
+
+    /// Copies local programs into the run's directory, even if the hosts have their own commands.
+    pub(crate) fn lend_programs(&mut self, hosts: &Hosts, names: &[&'static str]) -> Outcome {
+        self.copy_programs(hosts, Location::Temporary, names)
+    }
+
+    pub(crate) fn provide_programs(&mut self, hosts: &Hosts, command: &Remote) -> Outcome {
+        let location = self.location_of(command);
+        if self.options.commands.is_none() {
+            self.copy_programs(hosts, location, &command.commands)?;
+        }
+        if matches!(command.program, Program::NodeStep { .. }) {
+            self.find_node_step(hosts, &self.dir_of(location))?;
+        }
+        Ok(())
+    }
+
+    fn copy_programs(&mut self, hosts: &Hosts, location: Location, names: &[&'static str]) -> Outcome {
+        if location == Location::Temporary {
+            self.link_installed(hosts, names)?;
+        }
+        let (hosts, names) = self.host_dirs.programs.lacking(&self.available(hosts), location, names);
+        let target = if location == Location::Temporary { self.temporary_dir() } else { self.install_dir() };
+        self.copy(&hosts, &self.require_programs(&names)?, &format!("{target}/"))?;
+        self.host_dirs.programs.add(&hosts, location, &names);
+        Ok(())
+    }
+
+    /// Links the installed commands into the run's directory on each host where all equal the local ones. That saves
+    /// the transfer, and the memory behind /run.
+    pub(crate) fn link_installed(&mut self, hosts: &Hosts, names: &[&'static str]) -> Outcome {
+        let programs = &self.host_dirs.programs;
+        let hosts = self.available(hosts).filter(|host| !programs.outdated.contains(host.name()));
+        let (hosts, names) = programs.lacking(&hosts, Location::Temporary, names);
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let mut command = self.in_host_dir(&hosts, "link").arg(INSTALL_DIR);
+        for (name, path) in names.iter().zip(self.require_programs(&names)?) {
+            let content = fs::read(&path).context(format!("reading {path}"))?;
+            command = command.arg(format!("{name}={}", files::sha256_hex(&content)));
+        }
+        let records: Vec<Linked> = self.script_records(&hosts, &command, "linked")?;
+        let linked = hosts.named(records.iter().map(|record| record.host.as_str()));
+        let programs = &mut self.host_dirs.programs;
+        programs.outdated.extend(hosts.without(&linked).names().map(str::to_owned));
+        programs.add(&linked, Location::Temporary, &names);
+        programs.add(&linked, Location::Installed, &names);
+        Ok(())
+    }
+
+    fn script_records<T: serde::de::DeserializeOwned>(
+        &mut self,
+        hosts: &Hosts,
+        command: &Remote,
+        kind: &str,
+    ) -> Outcome<Vec<T>> {
+        let reply = self.try_on(hosts, command, Negative::Failure)?;
+        let records = reply.records(kind)?;
+        self.pass_on(&Reply { text: reply.without(kind).join("\n"), ..reply })?;
+        Ok(records)
+    }
+
+    /// Finds a node-step that runs on each host. One with the commands of an earlier release borrows the local one.
+    /// Returns the hosts that still have no current one.
+    pub(crate) fn find_node_step(&mut self, hosts: &Hosts, commands_dir: &str) -> Outcome<Hosts> {
+        let mut hosts = self
+            .available(hosts)
+            .filter(|host| !self.host_dirs.programs.node_steps.contains_key(host.name()));
+        hosts = self.probe_node_step(&hosts, commands_dir)?;
+        if self.options.commands.is_some() && self.system.find("node-step").is_some() {
+            self.lend_programs(&hosts, &["node-step"])?;
+            hosts = self.probe_node_step(&hosts, commands_dir)?;
+        }
+        Ok(hosts)
+    }
+
+    fn probe_node_step(&mut self, hosts: &Hosts, commands_dir: &str) -> Outcome<Hosts> {
+        let command = self.in_host_dir(hosts, "find_step").arg(commands_dir);
+        let found: Vec<NodeStep> = self.script_records(hosts, &command, "node-step")?;
+        let outdated =
+            hosts.named(found.iter().filter(|step| !step.is_current).map(|step| step.host.as_str()));
+        self.host_dirs.programs.node_steps.extend(found.into_iter().map(|step| (step.host.clone(), step)));
+        Ok(outdated)
+    }
+
+    /// Returns the words that start node-step, with Bareplane's commands first in its `PATH`.
+    pub(super) fn node_step_words(&self, hosts: &Hosts, command: &Remote) -> Vec<String> {
+        let (commands_dir, run_dir) = (self.dir_of(self.location_of(command)), self.host_dirs.path());
+        let mut found = hosts.names().filter_map(|name| self.host_dirs.programs.node_steps.get(name));
+        let program =
+            format!("{}/node-step", if found.all(|step| step.is_beside) { &commands_dir } else { &run_dir });
+        let mut line = words(&["sh", "-c", r#"PATH=$0:$PATH exec "$@""#, &commands_dir, &program]);
+        if matches!(command.program, Program::NodeStep { is_standalone: false }) {
+            line.extend(words(&["--dir", &run_dir, "--host", "{name}", "--document", "-"]));
+        }
+        line
+    }
+}

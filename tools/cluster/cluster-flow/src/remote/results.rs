@@ -1,0 +1,138 @@
+//! Evaluates ssh-fan's output: the hosts' failures and messages.
+
+use std::collections::BTreeSet;
+
+use crate::hosts::{Failure, Host};
+use crate::reply::{HostResult, Outline, Reply};
+use crate::run::Run;
+
+const MAX_NAMED_HOSTS: usize = 5;
+
+/// The meaning of a command's status 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Negative {
+    /// A pending change in a plan, and a failure in an apply.
+    PendingChange,
+    /// As `PendingChange`, but an apply continues unless a step has failed.
+    Finding,
+    /// A failure, also in a plan.
+    Failure,
+    /// An answer that the caller evaluates.
+    Answer,
+}
+
+impl Run {
+    /// Returns the hosts' records with the results of those that failed without one, and the status with which the
+    /// run must end; 0 if it continues.
+    pub(super) fn evaluate_results(&mut self, negative: Negative, reply: &Reply) -> Reply {
+        let (mut text, mut failed, mut failed_steps) = (String::new(), Vec::new(), BTreeSet::new());
+        for line in reply.text.lines() {
+            let outline = Outline::parse(line);
+            let result = (outline.record == "ssh-result").then(|| serde_json::from_str::<HostResult>(line));
+            match result {
+                Some(Ok(result)) if result.error.is_none() => {}
+                Some(Ok(result)) => {
+                    if !result.is_negative() || result.stderr.is_some() {
+                        text.extend([line, "\n"]);
+                    }
+                    failed.push(result);
+                }
+                _ => text.extend([line, "\n"]),
+            }
+            if outline.is_failed_step() {
+                failed_steps.extend(outline.host);
+            }
+        }
+        let mut status = reply.status;
+        if !failed.is_empty() {
+            failed.retain(|result| match negative {
+                _ if !result.is_negative() => true,
+                Negative::Failure => true,
+                Negative::Answer => false,
+                Negative::PendingChange => !self.is_plan(),
+                Negative::Finding => !self.is_plan() && failed_steps.contains(&result.host),
+            });
+            status = self.evaluate_failures(&failed);
+            self.findings.is_unresolved |= status == 0 && negative != Negative::Answer;
+        }
+        Reply { text, messages: String::new(), status }
+    }
+
+    /// After the logins, the failure of a host that is only a worker ends the run for that host alone.
+    fn evaluate_failures(&mut self, failed: &[HostResult]) -> u8 {
+        let status = |result: &HostResult| match result.rc {
+            Some(1) => 1,
+            Some(2) => 2,
+            _ => 3,
+        };
+        if failed.iter().any(|result| status(result) == 2) {
+            return 2;
+        }
+        let hosts = self.inventory.named(failed.iter().map(|result| result.host.as_str()));
+        if !self.has_logged_in || !hosts.iter().all(Host::is_only_worker) {
+            return failed.iter().map(status).max().unwrap_or(0);
+        }
+        self.leave_out(failed.iter().map(|result| (result, status(result))));
+        0
+    }
+
+    pub(crate) fn leave_out<'a>(&mut self, failures: impl IntoIterator<Item = (&'a HostResult, u8)>) {
+        let mut names = Vec::new();
+        for (result, status) in failures {
+            self.left_out.insert(result.host.clone(), Failure { status, reason: result.failure_reason() });
+            names.push(result.host.as_str());
+        }
+        if !names.is_empty() {
+            self.report.message(format!("continuing without {}", abridge(&names)));
+        }
+    }
+
+    /// Condenses ssh-fan's standard error: hosts with the same messages share them.
+    pub(super) fn print_messages(&mut self, text: &str, is_expected: &dyn Fn(&str) -> bool) {
+        let names = self.inventory.name_set();
+        let (mut output, mut by_host) = (Vec::new(), Vec::<(&str, Vec<&str>)>::new());
+        let mut was_hidden = false;
+        for line in text.lines() {
+            let own = line.strip_prefix("ssh-fan: ").unwrap_or_default();
+            match own.split_once(": ").filter(|(host, _)| names.contains(host)) {
+                Some((host, message)) => {
+                    was_hidden = is_expected(message) || (was_hidden && message.starts_with("hint: "));
+                    match by_host.last_mut() {
+                        _ if was_hidden => {}
+                        Some((last, messages)) if *last == host => messages.push(message),
+                        _ => by_host.push((host, vec![message])),
+                    }
+                }
+                // The flow names the hosts that ssh-fan only counts.
+                None if own.starts_with("reaching the hosts: ")
+                    || (own.starts_with(|first: char| first.is_ascii_digit()) && own.contains(" hosts ")) => {
+                }
+                None => output.push(line.to_owned()),
+            }
+        }
+        let mut shared: Vec<(Vec<&str>, Vec<&str>)> = Vec::new();
+        for (host, messages) in by_host {
+            match shared.iter_mut().find(|(known, _)| *known == messages) {
+                Some((_, hosts)) => hosts.push(host),
+                None => shared.push((messages, vec![host])),
+            }
+        }
+        for (messages, hosts) in shared {
+            let label = format!("{}: {}: ", self.flow, abridge(&hosts));
+            let labelled = |message: &&str| {
+                format!("{}{message}", if message.starts_with("hint: ") { "" } else { &label })
+            };
+            output.extend(messages.iter().map(labelled));
+        }
+        self.report.messages(&output.join("\n"));
+    }
+}
+
+pub(crate) fn abridge(names: &[&str]) -> String {
+    match names.split_at_checked(MAX_NAMED_HOSTS) {
+        Some((named, others)) if others.len() > 1 => {
+            format!("{} and {} more", named.join(", "), others.len())
+        }
+        _ => names.join(", "),
+    }
+}

@@ -1,0 +1,136 @@
+//! A run's output: records, messages and progress, as JSON lines or as text for people.
+
+use std::fmt::Display;
+use std::rc::Rc;
+
+use cli::{Error, Format};
+use serde::Serialize;
+
+use crate::options::Options;
+use crate::reply::{Hosted, Outline};
+use crate::system::{Stream, System, Terminal};
+use crate::text::{Renderer, plural};
+
+pub(crate) type Lines = Vec<(Stream, String)>;
+
+pub(crate) struct Report {
+    system: Rc<dyn System>,
+    flow: String,
+    terminal: Terminal,
+    /// `None` if records are printed only because standard output is no terminal.
+    format: Option<Format>,
+    renderer: Renderer,
+    step_number: usize,
+    step_count: usize,
+    /// The output of an attempt that may be repeated, which is not printed yet.
+    pub(crate) held: Option<Lines>,
+    /// Whether a change or a step has been printed.
+    pub(crate) has_changes: bool,
+    pub(crate) closing_line: Option<String>,
+}
+
+impl Report {
+    pub(crate) fn new(flow: &str, options: &Options, system: Rc<dyn System>) -> Self {
+        let terminal = system.terminal();
+        Self {
+            system,
+            flow: flow.to_owned(),
+            terminal,
+            format: options.format.or(terminal.has_stdout.then_some(Format::Text)),
+            renderer: Renderer::new(flow, options.is_plan, terminal.columns),
+            step_number: 0,
+            step_count: 0,
+            held: None,
+            has_changes: false,
+            closing_line: None,
+        }
+    }
+
+    pub(crate) fn is_text(&self) -> bool {
+        self.format == Some(Format::Text)
+    }
+
+    /// Prints a record or a message. Messages that go to the same place as the text are rendered too, which keeps the
+    /// order.
+    pub(crate) fn line(&mut self, stream: Stream, line: &str) {
+        self.has_changes =
+            self.has_changes || matches!(Outline::parse(line).record.as_str(), "change" | "step");
+        if let Some(held) = &mut self.held {
+            held.push((stream, line.to_owned()));
+        } else if self.is_text() && (stream == Stream::Stdout || self.terminal.is_shared) {
+            self.renderer.push(line).iter().for_each(|text| self.system.print(Stream::Stdout, text));
+        } else {
+            if stream == Stream::Stdout && self.has_total_message() {
+                self.renderer.push(line);
+            }
+            self.system.print(stream, line);
+        }
+    }
+
+    pub(crate) fn replay(&mut self, lines: &Lines) {
+        lines.iter().for_each(|(stream, line)| self.line(*stream, line));
+    }
+
+    /// Passes on records that a command has printed.
+    pub(crate) fn lines(&mut self, lines: impl IntoIterator<Item = impl AsRef<str>>) {
+        lines.into_iter().for_each(|line| self.line(Stream::Stdout, line.as_ref()));
+    }
+
+    /// Passes on a command's standard error.
+    pub(crate) fn messages(&mut self, text: &str) {
+        text.lines().for_each(|line| self.line(Stream::Stderr, line));
+    }
+
+    pub(crate) fn records<T: Serialize>(&mut self, records: &[Hosted<T>]) {
+        self.lines(records.iter().map(Hosted::to_line));
+    }
+
+    pub(crate) fn message(&mut self, message: impl Display) {
+        self.messages(&format!("{}: {message}", self.flow));
+    }
+
+    pub(crate) fn error(&mut self, error: &Error) {
+        error.messages().for_each(|message| self.message(message));
+        if let Some(hint) = error.hint_text() {
+            self.messages(&format!("hint: {hint}"));
+        }
+    }
+
+    pub(crate) fn set_remaining_steps(&mut self, count: usize) {
+        self.step_count = self.step_number + count;
+    }
+
+    /// Announces the next step, on a terminal or with `--format text`.
+    pub(crate) fn progress(&mut self, name: &str, host_count: usize) {
+        self.step_number += 1;
+        let line =
+            format!("[{}/{}] {name}: {}", self.step_number, self.step_count, plural(host_count, "host"));
+        if self.is_text() {
+            self.line(Stream::Stdout, &line);
+        } else if self.terminal.has_stderr {
+            self.line(Stream::Stderr, &line);
+        }
+    }
+
+    /// Whether the records are redirected, while a person watches the progress.
+    fn has_total_message(&self) -> bool {
+        self.format.is_none() && self.terminal.has_stderr && self.step_number > 0
+    }
+
+    /// Prints the total and the closing line. `is_complete` tells whether the flow has reached its end.
+    pub(crate) fn finish(&mut self, status: u8, is_complete: bool) {
+        let total = self.renderer.total(status, is_complete);
+        if self.is_text() {
+            self.renderer
+                .flush()
+                .iter()
+                .chain(&total)
+                .for_each(|text| self.system.print(Stream::Stdout, text));
+        } else if let Some(total) = total.filter(|_| self.has_total_message()) {
+            self.system.print(Stream::Stderr, &total);
+        }
+        if let Some(line) = &self.closing_line {
+            self.system.print(Stream::Stderr, &format!("{}: {line}", self.flow));
+        }
+    }
+}
