@@ -19,7 +19,7 @@ lint_python() {
   local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
     "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,pods}.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/oracles/http_stub.py tests/conformance/*.py
+    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/http_stub.py tests/conformance/*.py
 }
 
 # install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.

@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).parents[2]
-HELPER_DIRS = ["tests/labs", "tests/servers", "tests/oracles"]
+HELPER_DIRS = ["tests/labs", "tests/servers", "tests/oracles", "tests/standins"]
 
 
 @functools.cache

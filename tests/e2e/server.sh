@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A small HTTP server for the tests of commands that query one (tests/oracles/server.py).
+# A small HTTP server for the tests of commands that query one (tests/standins/server.py).
 
 # start_http_server [FAULT…]: starts it with basic authentication. Sets URL, and LOGIN to the options with the
 # credentials.
@@ -10,7 +10,7 @@ start_http_server() {
   URL=http://127.0.0.1:$port
   export PASSWORD=secret-of-the-tests
   LOGIN=(--user story --password env:PASSWORD)
-  python3 "$ROOT/tests/oracles/server.py" "$port" story "$PASSWORD" "$@" >"$WORK/server.log" 2>&1 &
+  python3 "$ROOT/tests/standins/server.py" "$port" story "$PASSWORD" "$@" >"$WORK/server.log" 2>&1 &
   SERVER=$!
   within 20 is_listening "$port"
 }

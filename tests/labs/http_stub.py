@@ -1,1 +1,1 @@
-../oracles/http_stub.py
+../standins/http_stub.py

@@ -114,7 +114,7 @@ def gitlab_settings(document: dict[str, Any], job: dict[str, Any]) -> dict[str, 
 def run_jenkins(builds: list[Build]) -> list[Outcome]:
     """Runs the builds in order, in one JVM."""
     directories = [prepare_jenkins_build(build) for build in builds]
-    model = Path(__file__).with_name("jenkins_pipeline.groovy")
+    model = Path(__file__).parents[1] / "standins/jenkins_pipeline.groovy"
     subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", os.environ["JENKINS_CLASSPATH"], "groovy.ui.GroovyMain",
                     model, *directories], env=os.environ | {"LC_ALL": "C.UTF-8"}, check=True)
     return [read_jenkins_outcome(directory) for directory in directories]

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # A simulated AWS account on loopback: moto, behind a proxy that validates every request against the service models and
-# implements what moto lacks. The proxy, tests/oracles/amazon, lists the faults.
+# implements what moto lacks. The proxy, tests/standins/amazon, lists the faults.
 #
 #   need_moto                     installs moto into the cache
 #   amazon_up DIR                 starts it, and points all AWS_ variables at it
@@ -16,10 +16,10 @@ amazon_up() {
   AMAZON=$1/amazon
   mkdir -p "$AMAZON"
   # moto loads these four AMIs at once; its default list takes seconds.
-  export MOTO_AMIS_PATH=$ROOT/tests/oracles/amazon/images.json
+  export MOTO_AMIS_PATH=$ROOT/tests/standins/amazon/images.json
   s3_start "$1"
   port=$(free_port)
-  "$MOTO" "$ROOT/tests/oracles/amazon" "$port" "${S3#http://}" "$AMAZON" >"$1/amazon.log" 2>&1 &
+  "$MOTO" "$ROOT/tests/standins/amazon" "$port" "${S3#http://}" "$AMAZON" >"$1/amazon.log" 2>&1 &
   echo $! >"$1/amazon.pid"
   export AWS_ENDPOINT_URL=http://127.0.0.1:$port
   s3_wait "$AWS_ENDPOINT_URL/-/up" && s3_wait "$S3" || return

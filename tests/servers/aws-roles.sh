@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Stand-ins on loopback for the sources of AWS credentials, with a gateway to moto that checks signatures and expiries.
-# tests/oracles/aws_roles.py lists the files in ROLES_DIR that control it. Needs need_moto.
+# tests/standins/aws_roles.py lists the files in ROLES_DIR that control it. Needs need_moto.
 #
 #   roles_up DIR [MOTO_URL]  starts it at ROLES, and removes all other sources of credentials from the environment
 #   roles_count PATTERN      prints the number of matching events
@@ -14,7 +14,7 @@ roles_up() {
   ROLES=http://127.0.0.1:$ROLES_PORT
   mkdir -p "$ROLES_DIR"
   roles_clear
-  "$MOTO" "$ROOT/tests/oracles/aws_roles.py" "$ROLES_PORT" "$ROLES_DIR" "${@:2}" >"$ROLES_DIR/out" 2>&1 &
+  "$MOTO" "$ROOT/tests/standins/aws_roles.py" "$ROLES_PORT" "$ROLES_DIR" "${@:2}" >"$ROLES_DIR/out" 2>&1 &
   ROLES_PID=$!
   unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_PROFILE AWS_REGION AWS_DEFAULT_REGION AWS_CA_BUNDLE
   export AWS_EC2_METADATA_DISABLED=true AWS_EC2_METADATA_SERVICE_ENDPOINT=$ROLES AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null

@@ -25,7 +25,7 @@ ci_site_up() {
 auth: {htpasswd: {realm: tests, path: $WORK/htpasswd}}"
   registry_serve "$WORK" hub 443 "http: {addr: '127.0.0.3:443', $tls}"
   mkdir -p git web && ln -s "$(debian_packages "${SITE_PACKAGES[@]}")" web/debian && ln -s "$MAVEN_REPOSITORY" web/maven
-  site_job python3 "$ROOT/tests/oracles/git_server.py" 8001 "$WORK/git" oauth2 charts-secret
+  site_job python3 "$ROOT/tests/standins/git_server.py" 8001 "$WORK/git" oauth2 charts-secret
   site_job socat OPENSSL-LISTEN:443,bind=127.0.0.4,fork,reuseaddr,verify=0,cert=server.crt,key=server.key TCP:127.0.0.1:8001
   site_job python3 -m http.server --bind 127.0.0.1 --directory web 8002
   for name in registry.lan registry-1.docker.io git.lan; do registry_wait --cacert ca.crt "https://$name/v2/"; done

@@ -3,7 +3,7 @@
 #
 #   ipmi_up DIR [TEMPERATURES]    starts ipmi_sim with that many extra sensors; $IPMI is its address.
 #                                 With IPMI_VM_PORT, QEMU can use it as its BMC
-#   ipmi_faulty_up DIR [FAULT…]   starts tests/oracles/ipmi_controller.py, which lists the faults; $FAULTY_IPMI
+#   ipmi_faulty_up DIR [FAULT…]   starts tests/standins/ipmi_controller.py, which lists the faults; $FAULTY_IPMI
 #                                 is its address, and DIR/sessions holds the number of open sessions
 #   ipmi_tool ADDRESS ARG…        runs ipmitool as the user `monitor`; CIPHER is the cipher suite [default: 3]
 #   ipmi_down DIR                 stops all controllers started in DIR
@@ -13,7 +13,7 @@ ipmi_up() {
   port=$(free_port)
   IPMI=127.0.0.1:$port
   mkdir -p "$1/sim/state"
-  python3 "$ROOT/tests/oracles/ipmi_machine.py" "$1/sim" "$port" "${2:-0}"
+  python3 "$ROOT/tests/standins/ipmi_machine.py" "$1/sim" "$port" "${2:-0}"
   [ -z "${IPMI_VM_PORT:-}" ] || echo "serial 15 127.0.0.1 $IPMI_VM_PORT codec VM" >>"$1/sim/lan.conf"
   ipmi_sim -c "$1/sim/lan.conf" -f "$1/sim/machine.emu" -s "$1/sim/state" -n >"$1/sim/log" 2>&1 </dev/null &
   echo $! >"$1/ipmi-$!.pid"
@@ -26,7 +26,7 @@ ipmi_faulty_up() {
   FAULTY_IPMI=127.0.0.1:$port
   # Earlier controllers may still write their counts, so each has its own file.
   ln -sfn "sessions-$port" "$1/sessions"
-  python3 "$ROOT/tests/oracles/ipmi_controller.py" "$port" "$1/sessions-$port" "${@:2}" >"$1/faulty.log" 2>&1 </dev/null &
+  python3 "$ROOT/tests/standins/ipmi_controller.py" "$port" "$1/sessions-$port" "${@:2}" >"$1/faulty.log" 2>&1 </dev/null &
   echo $! >"$1/ipmi-$!.pid"
   wait_for 60 test -s "$1/sessions" || die 3 "the controller does not start: $(tail -5 "$1/faulty.log")"
 }

@@ -67,7 +67,7 @@ node_layers() {
 base_layer() {
   local name bin=$2/usr/bin
   ln -s usr/lib usr/lib64 usr/sbin usr/bin "$2" && ln -s . "$2/usr/local" && ln -s usr/bin/pause "$2" &&
-    install "$COREDNS/bin/coredns" "$bin/coredns-1.8" && install "$ROOT/tests/labs/coredns" "$bin" && cc -static -Os -o "$bin/pause" "$ROOT/tests/oracles/pause.c" || return 1
+    install "$COREDNS/bin/coredns" "$bin/coredns-1.8" && install "$ROOT/tests/labs/coredns" "$bin" && cc -static -Os -o "$bin/pause" "$ROOT/tests/standins/pause.c" || return 1
   # The programs that kube-proxy and CoreDNS's wrapper run, and their libraries. kube-proxy balances a service with
   # iptables' extension statistic.
   # shellcheck disable=SC2016 # expanded by the inner shell

@@ -8,7 +8,7 @@
 # NIFI_LIB holds its archives (NARs), each with its extension manifest. NIFI_DRIVERS holds the drivers.
 #
 # Maven Central has neither the full distribution nor every NAR. The NAR of the standard processors is packed from their
-# jar and its dependencies (tests/oracles/nifi/Pack.java). The Kafka NARs are in no registry: PublishKafka and its
+# jar and its dependencies (tests/standins/nifi/Pack.java). The Kafka NARs are in no registry: PublishKafka and its
 # connection service are stand-ins with the same names, properties and relationships, which send to real brokers.
 
 NIFI_VERSION=2.3.0
@@ -28,7 +28,7 @@ need_nifi() {
 }
 
 # Prints the fingerprint of the installation. Any change to the code of these functions installs NiFi again.
-nifi_made_of() { { declare -f nifi_install nifi_fetch nifi_pack && cat "$ROOT"/tests/oracles/nifi/*.java; } | sha256sum; }
+nifi_made_of() { { declare -f nifi_install nifi_fetch nifi_pack && cat "$ROOT"/tests/standins/nifi/*.java; } | sha256sum; }
 
 nifi_install() {
   local dir=$NIFI_HOME name
@@ -76,7 +76,7 @@ nifi_fetch() {
 # Compiles the stand-ins, and packs the archives that no registry has.
 nifi_pack() (
   cd "$NIFI_HOME" || return 1
-  source=$ROOT/tests/oracles/nifi
+  source=$ROOT/tests/standins/nifi
   # Where both directories have a jar, the one from the parent archives comes first.
   all=$(printf '%s:' shared/*.jar jars/*.jar)made/api
   compile() { java/bin/java -jar made/ecj-*.jar -21 -nowarn -proc:none -cp "$all" -d "made/$1" "$source/$2.java"; }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Redfish tree of a small healthy server, for `redfish-metrics --replay` and tests/oracles/bmc.py:
+# The Redfish tree of a small healthy server, for `redfish-metrics --replay` and tests/standins/bmc.py:
 #
 #   redfish_tree DIR [FILTER]    writes it to DIR/redfish/v1. The jq FILTER edits an object of resources by path, and
 #                                may use `link(PATH)`, `members(PATH…)` and `ok`.

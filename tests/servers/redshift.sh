@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A stand-in for Amazon Redshift on loopback. tests/oracles/redshift_data.py implements the Data API, COPY and
+# A stand-in for Amazon Redshift on loopback. tests/standins/redshift_data.py implements the Data API, COPY and
 # manifests; a real PostgreSQL runs all other SQL. Requires running servers from databases.sh and s3.sh.
 #
 #   redshift_up DIR PG         starts it; sets AWS_ENDPOINT_URL_REDSHIFT_DATA to its URL
@@ -24,7 +24,7 @@ END
   port=$(free_port)
   export AWS_ENDPOINT_URL_REDSHIFT_DATA=http://127.0.0.1:$port
   PGHOST=$(realpath "$2") PGPORT=$(cat "$2/port") PGUSER=app PGDATABASE=postgres \
-    "$DUCKDB" "$ROOT/tests/oracles/redshift_data.py" "$port" "$S3" "$dir" >"$dir/out" 2>&1 &
+    "$DUCKDB" "$ROOT/tests/standins/redshift_data.py" "$port" "$S3" "$dir" >"$dir/out" 2>&1 &
   echo $! >"$dir/pid"
   s3_wait "$AWS_ENDPOINT_URL_REDSHIFT_DATA"
 }

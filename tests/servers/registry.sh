@@ -101,7 +101,7 @@ registry_cut() {
   local port
   port=$(free_port)
   CUT_REGISTRY=127.0.0.1:$port
-  python3 "$ROOT/tests/oracles/cut.py" "$port" "$2" "$3" "$4" >"$1/cut.log" 2>&1 &
+  python3 "$ROOT/tests/standins/cut.py" "$port" "$2" "$3" "$4" >"$1/cut.log" 2>&1 &
   echo $! >"$1/cut.registry-pid"
   registry_wait "http://$CUT_REGISTRY/v2/"
 }

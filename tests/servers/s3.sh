@@ -65,7 +65,7 @@ s3_faults() {
   local port
   port=$(free_port)
   S3_FAULTS=http://127.0.0.1:$port
-  python3 "$ROOT/tests/oracles/s3_faults.py" "$port" "${S3#http://}" "$2" >"$1/faults.log" 2>&1 &
+  python3 "$ROOT/tests/standins/s3_faults.py" "$port" "${S3#http://}" "$2" >"$1/faults.log" 2>&1 &
   echo $! >"$1/faults.pid"
   s3_wait "$S3_FAULTS/-/up"
 }

@@ -41,7 +41,7 @@ tls_front() {
 
 counting_server() {
   PLAIN_PORT=$(free_port)
-  PYTHONPATH=$ROOT/tests/oracles python3 -B - "$PLAIN_PORT" >requests <<'END' &
+  PYTHONPATH=$ROOT/tests/standins python3 -B - "$PLAIN_PORT" >requests <<'END' &
 import http_stub, sys
 
 class Handler(http_stub.Handler):

@@ -10,7 +10,7 @@ from types import MappingProxyType
 
 from conformance import TreeCommand, read_tree, run
 
-KUBEADM = Path(__file__).parents[2] / "oracles/kubeadm-tree"
+KUBEADM = Path(__file__).parents[2] / "standins/kubeadm-tree"
 KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
 KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 FOREIGN = {

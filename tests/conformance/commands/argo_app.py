@@ -6,7 +6,7 @@ import os
 import urllib.error
 import urllib.request
 
-from oracles import http_stub
+from standins import http_stub
 
 from conformance import ChangeCommand, flatten
 

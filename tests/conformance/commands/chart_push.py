@@ -1,4 +1,4 @@
-"""Needs tests/oracles/git_server.py at $GIT_SERVER, with the repositories in $GIT_ROOT and the token in $TOKEN."""
+"""Needs tests/standins/git_server.py at $GIT_SERVER, with the repositories in $GIT_ROOT and the token in $TOKEN."""
 
 import json
 import os

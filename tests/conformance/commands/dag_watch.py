@@ -1,6 +1,6 @@
 import json
 
-from oracles import http_stub
+from standins import http_stub
 
 from conformance import ScheduledCommand, require, run
 

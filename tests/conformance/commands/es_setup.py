@@ -1,4 +1,4 @@
-"""Needs LIFECYCLES, the URL of tests/oracles/lifecycles.py before a server, its SERVER_KIND, and admin's PASSWORD."""
+"""Needs LIFECYCLES, the URL of tests/standins/lifecycles.py before a server, its SERVER_KIND, and admin's PASSWORD."""
 
 import copy
 import json

@@ -1,4 +1,4 @@
-"""Needs tests/oracles/jenkins.py at $JENKINS_URL, with its state in $JENKINS_STATE."""
+"""Needs tests/standins/jenkins.py at $JENKINS_URL, with its state in $JENKINS_STATE."""
 
 import os
 import re

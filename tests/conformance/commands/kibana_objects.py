@@ -1,4 +1,4 @@
-"""Needs KIBANA, the URL of tests/oracles/kibana.py, and admin's PASSWORD."""
+"""Needs KIBANA, the URL of tests/standins/kibana.py, and admin's PASSWORD."""
 
 import copy
 import json

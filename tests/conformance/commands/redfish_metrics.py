@@ -2,7 +2,7 @@
 
 import itertools
 
-from oracles import http_stub
+from standins import http_stub
 
 from conformance import require
 

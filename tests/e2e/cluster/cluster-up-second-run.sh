@@ -54,10 +54,10 @@ for name in cp1 w1; do
   for program in kubelet kubeadm kubectl; do printf '#!/bin/sh\necho v%s\n' "$KUBERNETES_VERSION" >machines/$name/bin/$program; done
   chmod +x machines/$name/bin/*
 done
-expect 0 kubeadm-init apply --root machines/cp1 --host cp1 --kubeadm "$ROOT/tests/oracles/kubeadm-tree" --extra extra.yaml --credentials credentials.json running.yaml
+expect 0 kubeadm-init apply --root machines/cp1 --host cp1 --kubeadm "$ROOT/tests/standins/kubeadm-tree" --extra extra.yaml --credentials credentials.json running.yaml
 cp machines/cp1/etc/kubernetes/pki/ca.* cluster
 kubeadm-init render --host cp1 --extra extra.yaml running.yaml | sed '1,/^---$/d' >cluster/kubeadm.yaml
-expect 0 kubeadm-join apply --root machines/w1 --host w1 --kubeadm "$ROOT/tests/oracles/kubeadm-tree" --credentials credentials.json running.yaml
+expect 0 kubeadm-join apply --root machines/w1 --host w1 --kubeadm "$ROOT/tests/standins/kubeadm-tree" --credentials credentials.json running.yaml
 
 # up STATUS PARTS SED [OPTION…]: runs cluster-up on the running cluster's document, edited by SED, and expects STATUS.
 up() {

@@ -25,7 +25,7 @@ END
 OPTIONS=(--root node --host cp1 --extra extra.yaml platform.yaml)
 initialise() {
   rm -rf node && mkdir node
-  expect 0 kubeadm-init apply --kubeadm "$ROOT/tests/oracles/kubeadm-tree" "${OPTIONS[@]}" "$@"
+  expect 0 kubeadm-init apply --kubeadm "$ROOT/tests/standins/kubeadm-tree" "${OPTIONS[@]}" "$@"
 }
 reconfigure() { kubeadm-reconfigure "$1" --kubeadm "$KUBEADM" "${@:2}" "${OPTIONS[@]}"; }
 fingerprint() { find node/{etc,var/lib/kubelet} -type f -exec cksum {} + | sort -k3; }

@@ -11,7 +11,7 @@ RECORDED=$ROOT/tests/fixtures/argocd
 port=$(free_port)
 mkdir server
 cp "$RECORDED/synced.json" server/now
-python3 "$ROOT/tests/oracles/argocd.py" "$port" server &
+python3 "$ROOT/tests/standins/argocd.py" "$port" server &
 server=$!
 trap 'status=$?; kill "$server" 2>/dev/null || true; end_test $status' EXIT
 within 20 is_listening "$port"

@@ -17,7 +17,7 @@ git init -q -b main person
 for app in cart mail; do echo 'tag: "1"' >person/$app.yaml; done
 git -C person add . && git -C person commit -qm start && git -C person push -q "$REPO" main
 port=$(free_port)
-job python3 "$ROOT/tests/oracles/git_server.py" "$port" "$WORK/repos" oauth2 "$TOKEN" >server.log 2>&1
+job python3 "$ROOT/tests/standins/git_server.py" "$port" "$WORK/repos" oauth2 "$TOKEN" >server.log 2>&1
 trap 'status=$?; end_job "$JOB"; end_test $status' EXIT
 within 20 is_listening "$port"
 

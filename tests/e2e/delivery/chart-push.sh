@@ -30,7 +30,7 @@ push() { chart-push --repo "$1" --branch main --message '{changes}' "${@:4}" -- 
 restart_server() {
   [ -z "${SERVER:-}" ] || { kill "$SERVER" && wait "$SERVER"; } 2>/dev/null || true
   PORT=$(free_port)
-  python3 "$ROOT/tests/oracles/git_server.py" "$PORT" "$WORK/repos" oauth2 "$TOKEN" "$@" >server.log 2>&1 &
+  python3 "$ROOT/tests/standins/git_server.py" "$PORT" "$WORK/repos" oauth2 "$TOKEN" "$@" >server.log 2>&1 &
   SERVER=$!
   URL=http://127.0.0.1:$PORT/shop/charts.git
   within 20 is_listening "$PORT"

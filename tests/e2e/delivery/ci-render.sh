@@ -132,7 +132,7 @@ proved "--check detects a manual edit, and ignores CRLF line endings"
 
 gitlab_accepts "$ROOT/scripts/ci/bareplane.gitlab-ci.yml" || fail "GitLab rejects the template: $(cat "$OUT")"
 cp Jenkinsfile other && echo >>other
-expect 0 groovy_do "$ROOT/tests/oracles/jenkins_step.groovy" "$ROOT/scripts/ci/vars/bareplane.groovy" \
+expect 0 groovy_do "$ROOT/tests/standins/jenkins_step.groovy" "$ROOT/scripts/ci/vars/bareplane.groovy" \
   ' ' 'ci-render --target jenkins --check Jenkinsfile hard.yaml' 'test -e there || { touch there; exit 3; }' \
   'ci-render --target jenkins --check other hard.yaml >diff' unstable 'ci-render --target jenkins --check other hard.yaml >diff'
 diff - "$OUT" <<'END' || fail "the step misinterprets an exit status"

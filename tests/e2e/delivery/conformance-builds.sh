@@ -5,7 +5,7 @@
 port=$(free_port)
 export JENKINS_URL=http://127.0.0.1:$port JENKINS_STATE=$WORK/jenkins
 mkdir "$JENKINS_STATE"
-job python3 "$ROOT/tests/oracles/jenkins.py" "$port" "$JENKINS_STATE"
+job python3 "$ROOT/tests/standins/jenkins.py" "$port" "$JENKINS_STATE"
 trap 'status=$?; end_job "$JOB"; end_test $status' EXIT
 within 20 is_listening "$port"
 

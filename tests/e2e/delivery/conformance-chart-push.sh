@@ -8,7 +8,7 @@ python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 port=$(free_port)
 export GIT_SERVER=http://127.0.0.1:$port GIT_ROOT=$WORK/repos TOKEN=token-of-the-tests
 mkdir -p "$GIT_ROOT/shop/charts.git"
-job python3 "$ROOT/tests/oracles/git_server.py" "$port" "$GIT_ROOT" oauth2 "$TOKEN" >"$WORK/server.log" 2>&1
+job python3 "$ROOT/tests/standins/git_server.py" "$port" "$GIT_ROOT" oauth2 "$TOKEN" >"$WORK/server.log" 2>&1
 trap 'status=$?; end_job "$JOB"; end_test $status' EXIT
 within 20 is_listening "$port"
 

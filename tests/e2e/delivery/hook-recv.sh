@@ -24,7 +24,7 @@ stop_receiver() {
 }
 kill_receiver() { { kill -KILL "$HOOKS" && wait "$HOOKS"; } 2>/dev/null || true; }
 # deliver LINE…: sends the events as GitLab would. Writes the responses to $OUT.
-deliver() { printf '%s\n' "$@" | python3 "$ROOT/tests/oracles/gitlab_hooks.py" "$URL" "$TOKEN" >"$OUT" 2>"$ERR" || fail "delivering: $(cat "$ERR")"; }
+deliver() { printf '%s\n' "$@" | python3 "$ROOT/tests/standins/gitlab_hooks.py" "$URL" "$TOKEN" >"$OUT" 2>"$ERR" || fail "delivering: $(cat "$ERR")"; }
 # spool_matches FILTER: the jq FILTER is true for the list of spooled events.
 spool_matches() { hook-recv list --spool spool | jq_check -s "$1" >/dev/null; }
 spool_is_idle() { spool_matches 'all(.[]; .state != "pending" and .state != "running")'; }
@@ -132,7 +132,7 @@ stop_receiver
 # Kill hook-recv repeatedly during deliveries. No event may be lost or built twice.
 rm built
 printf '%s\n' '{"push": "kill-#", "from": 1, "to": 2, "key": "kill-#", "times": 100}' |
-  python3 "$ROOT/tests/oracles/gitlab_hooks.py" "$URL" "$TOKEN" >answers &
+  python3 "$ROOT/tests/standins/gitlab_hooks.py" "$URL" "$TOKEN" >answers &
 SENDER=$!
 rounds=10
 [ -z "${SOAK:-}" ] || rounds=100

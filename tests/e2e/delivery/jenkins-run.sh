@@ -16,7 +16,7 @@ HUDSON_START_PID=$!
 
 PORT=$(free_port)
 mkdir state
-python3 "$ROOT/tests/oracles/jenkins.py" "$PORT" state 2>jenkins.log &
+python3 "$ROOT/tests/standins/jenkins.py" "$PORT" state 2>jenkins.log &
 JENKINS=$!
 within 20 is_listening "$PORT"
 export PASSWORD=secret

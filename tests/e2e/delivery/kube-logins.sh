@@ -16,7 +16,7 @@ unset KUBECONFIG KUBERNETES_SERVICE_HOST
 
 make_ca idp-ca && make_certificate idp idp-ca subjectAltName=IP:127.0.0.1
 mkdir idp && cat idp.crt idp.key >idp/server.pem && echo 3600 >idp/lifetime && : >idp/log
-python3 "$ROOT/tests/oracles/oidc_provider.py" "$IDP_PORT" idp &
+python3 "$ROOT/tests/standins/oidc_provider.py" "$IDP_PORT" idp &
 provider=$!
 within 20 is_listening "$IDP_PORT"
 printf '%s\n' 'token-of-ann,ann,1' 'token-of-bob,bob,2' 'token-of-root,root,0,system:masters' >tokens.csv

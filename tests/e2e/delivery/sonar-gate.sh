@@ -9,7 +9,7 @@ trap 'status=$?; kill "$SONAR" 2>/dev/null || true; end_test $status' EXIT
 
 port=$(free_port)
 export TOKEN=squ_of-the-tests WRONG=squ_of-somebody
-python3 "$ROOT/tests/oracles/sonar.py" "$port" "$TOKEN" >sonar.log 2>&1 &
+python3 "$ROOT/tests/standins/sonar.py" "$port" "$TOKEN" >sonar.log 2>&1 &
 SONAR=$!
 within 20 is_listening "$port"
 

@@ -119,7 +119,7 @@ proved "a new tag or digest is reported once"
 
 # A registry that sends Retry-After: 3600 gets one request, however many of its images are watched.
 port=$(free_port)
-PYTHONPATH=$ROOT/tests/oracles python3 -B - "$port" >asked <<'END' &
+PYTHONPATH=$ROOT/tests/standins python3 -B - "$port" >asked <<'END' &
 import http_stub, sys
 class Busy(http_stub.Handler):
     def do_GET(self):

@@ -76,7 +76,7 @@ git config --global user.name a && git config --global user.email a@lan
 git init -q --bare -b main repos/charts.git && git -C repos/charts.git config http.receivepack true
 git init -q -b main seed && git -C seed commit -q --allow-empty -m seed && git -C seed push -q "$WORK/repos/charts.git" main
 git_port=$(free_port)
-python3 "$ROOT/tests/oracles/git_server.py" "$git_port" "$WORK/repos" oauth2 "$TOKEN" >git.log 2>&1 &
+python3 "$ROOT/tests/standins/git_server.py" "$git_port" "$WORK/repos" oauth2 "$TOKEN" >git.log 2>&1 &
 FRONT_PIDS+=($!)
 within 20 is_listening "$git_port"
 tls_front server "$git_port" verify=1,cafile=site.crt

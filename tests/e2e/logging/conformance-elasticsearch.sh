@@ -12,7 +12,7 @@ trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; end_
 elastic_shared "$WORK" || fail "Elasticsearch does not come up"
 port=$(free_port)
 export PASSWORD=elastic-secret ELASTIC_CA=$WORK/elastic/tls/ca.crt LIFECYCLES=http://127.0.0.1:$port SERVER_KIND=elasticsearch
-python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" "$ELASTIC_CA" &
+python3 "$ROOT/tests/standins/lifecycles.py" "$port" "$ELASTIC" "$ELASTIC_CA" &
 within 20 is_listening "$port"
 
 conformance es-setup efk-ship

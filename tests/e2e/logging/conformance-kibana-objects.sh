@@ -11,7 +11,7 @@ export PASSWORD=kibana-secret KIBANA
 start_stand_in() {
   local port
   port=$(free_port)
-  python3 "$ROOT/tests/oracles/kibana.py" "$port" "$1" &
+  python3 "$ROOT/tests/standins/kibana.py" "$port" "$1" &
   within 20 is_listening "$port"
   KIBANA=http://127.0.0.1:$port
 }

@@ -26,7 +26,7 @@ count() {
 start_fault_proxy() {
   local port
   port=$(free_port)
-  python3 "$ROOT/tests/oracles/bulk_faults.py" "$port" "$ELASTIC" elastic/tls/ca.crt "$1" >"$1.faults" &
+  python3 "$ROOT/tests/standins/bulk_faults.py" "$port" "$ELASTIC" elastic/tls/ca.crt "$1" >"$1.faults" &
   PIDS+=($!)
   within 20 is_listening "$port"
   PROXY_URL=http://127.0.0.1:$port

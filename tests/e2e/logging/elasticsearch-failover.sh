@@ -19,7 +19,7 @@ LOGIN=(--user admin --password env:PASSWORD --ca-file elastic/tls/ca.crt)
 start_dying_node() {
   local port
   port=$(free_port)
-  PYTHONPATH=$ROOT/tests/oracles python3 -B - "$port" "$ELASTIC" "$1" <<'END' &
+  PYTHONPATH=$ROOT/tests/standins python3 -B - "$port" "$ELASTIC" "$1" <<'END' &
 import http_stub, itertools, os, ssl, sys
 
 count = itertools.count(1)

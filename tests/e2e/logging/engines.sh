@@ -96,7 +96,7 @@ engines=(bareplane)
 ! is_supplied FLUENTD fluentd || engines+=(fluentd)
 for engine in "${engines[@]}"; do
   port=$(free_port)
-  python3 "$ROOT/tests/oracles/bulk_faults.py" "$port" "$ELASTIC" elastic/tls/ca.crt items >"$engine.faults" 2>&1 &
+  python3 "$ROOT/tests/standins/bulk_faults.py" "$port" "$ELASTIC" elastic/tls/ca.crt items >"$engine.faults" 2>&1 &
   PIDS+=($!)
   within 20 is_listening "$port"
   render | kubectl apply --server-side --filename - >/dev/null

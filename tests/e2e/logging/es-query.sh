@@ -7,7 +7,7 @@ requires python3
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; end_test $status' EXIT
 port=$(free_port)
-python3 "$ROOT/tests/oracles/respond_once.py" "$port" '{"count": 7, "_shards": {"total": 1, "successful": 1, "failed": 0}}' 2>"$WORK/server.log" &
+python3 "$ROOT/tests/standins/respond_once.py" "$port" '{"count": 7, "_shards": {"total": 1, "successful": 1, "failed": 0}}' 2>"$WORK/server.log" &
 within 20 is_listening "$port"
 
 expect 1 es-query --url "http://127.0.0.1:$port" --index brief --expect 8 --timeout 9s

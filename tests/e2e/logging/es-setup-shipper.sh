@@ -10,7 +10,7 @@ cd "$WORK"
 trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; end_test $status' EXIT
 elastic_up "$WORK" || fail "Elasticsearch does not come up"
 port=$(free_port)
-python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
+python3 "$ROOT/tests/standins/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
 within 20 is_listening "$port"
 export PASSWORD=elastic-secret SHIPPER=first-secret
 # setup VERB DOCUMENT USER [OPTION…]

@@ -15,7 +15,7 @@ trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; end_
 elastic_shared "$WORK" || fail "Elasticsearch does not come up"
 export PASSWORD=elastic-secret
 port=$(free_port)
-python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
+python3 "$ROOT/tests/standins/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
 within 20 is_listening "$port"
 setup() {
   local verb=$1

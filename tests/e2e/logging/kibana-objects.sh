@@ -19,7 +19,7 @@ export PASSWORD=elastic-secret
 start_stand_in() {
   local port
   port=$(free_port)
-  python3 "$ROOT/tests/oracles/kibana.py" "$port" "$@" >>stand-in.log 2>&1 &
+  python3 "$ROOT/tests/standins/kibana.py" "$port" "$@" >>stand-in.log 2>&1 &
   within 20 is_listening "$port"
   URL=http://127.0.0.1:$port
 }
@@ -166,7 +166,7 @@ within 240 test -e ready -o -e away
 [ -e ready ] || fail "Elasticsearch does not come up: $(tail -3 elastic-start.log)"
 ELASTIC=https://127.0.0.1:$(cat elastic/port)
 port=$(free_port)
-python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
+python3 "$ROOT/tests/standins/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
 within 20 is_listening "$port"
 printf 'version: 1\nstreams: {web: {names: [logs-web-*], replicas: 0}}\n' >logs.yaml
 expect 0 es-setup apply --journal setup --url "http://127.0.0.1:$port" --user admin --password env:PASSWORD logs.yaml

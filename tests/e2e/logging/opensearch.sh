@@ -14,7 +14,7 @@ opensearch_up "$WORK" || fail "OpenSearch does not come up"
 export PASSWORD=elastic-secret
 # This OpenSearch has no lifecycle (ISM) plugin, so a proxy stands in for that API.
 port=$(free_port)
-python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$OPENSEARCH" opensearch/tls/ca.crt &
+python3 "$ROOT/tests/standins/lifecycles.py" "$port" "$OPENSEARCH" opensearch/tls/ca.crt &
 within 20 is_listening "$port"
 setup() {
   local verb=$1

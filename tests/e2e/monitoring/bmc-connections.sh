@@ -16,7 +16,7 @@ proxy_up "$WORK"
 
 # bmc PORT [OPTION=VALUE…]
 bmc() {
-  python3 "$ROOT/tests/oracles/bmc.py" "$@" listen=0.0.0.0 >"bmc-$1.log" 2>&1 &
+  python3 "$ROOT/tests/standins/bmc.py" "$@" listen=0.0.0.0 >"bmc-$1.log" 2>&1 &
   SERVERS+=($!)
   within 20 is_listening "$1"
 }

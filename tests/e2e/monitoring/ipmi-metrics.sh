@@ -154,8 +154,8 @@ grep -q '^bareplane_part_health{target="m",id="0x04",name="Fan 2",part="sensor"}
 [ -z "$(grep -v '^#' "$OUT" | sed 's/ [^ ]*$//' | sort | uniq -d)" ] || fail "two series have the same labels"
 proved "forty machines and a dead one are scraped at once; Prometheus output has each series once"
 
-cc -shared -fPIC -o driver.so "$ROOT/tests/oracles/ipmi_device.c"
-python3 -B "$ROOT/tests/oracles/ipmi_device.py" device >device.log 2>&1 &
+cc -shared -fPIC -o driver.so "$ROOT/tests/standins/ipmi_device.c"
+python3 -B "$ROOT/tests/standins/ipmi_device.py" device >device.log 2>&1 &
 echo $! >"ipmi-$!.pid"
 within 20 test -S device
 values() { jq -c 'select(.record != "scrape") | del(.time)' "$OUT"; }

@@ -44,8 +44,8 @@ assert_alerts 16 "$(jq -c '. + ["SensorUnreadable failing CPU", "ScrapeIncomplet
 proved "each fault raises one alert after its delay; a healthy server raises none until its page is stale"
 
 bmc=$(free_port) stuck=$(free_port) exporter=127.0.0.1:$(free_port) port=$(free_port)
-python3 "$ROOT/tests/oracles/bmc.py" "$bmc" tree=healthy/redfish/v1 >bmc.log 2>&1 &
-python3 "$ROOT/tests/oracles/bmc.py" "$stuck" hang=/Chassis >stuck.log 2>&1 &
+python3 "$ROOT/tests/standins/bmc.py" "$bmc" tree=healthy/redfish/v1 >bmc.log 2>&1 &
+python3 "$ROOT/tests/standins/bmc.py" "$stuck" hang=/Chassis >stuck.log 2>&1 &
 within 20 is_listening "$bmc"
 within 20 is_listening "$stuck"
 redfish-metrics --user root --password env:BMC --target "web1=http://127.0.0.1:$bmc" --target "stuck=http://127.0.0.1:$stuck" \

@@ -14,7 +14,7 @@ background() { "${@:2}" >"$1.log" 2>&1 </dev/null & }
 
 bmc=$(free_port) agent=127.0.0.1:$(free_port) pages=$(free_port) port=$(free_port)
 export BMC=calvin SNMP_PERSISTENT_DIR=$WORK/agent MIBS=''
-background bmc python3 "$ROOT/tests/oracles/bmc.py" "$bmc"
+background bmc python3 "$ROOT/tests/standins/bmc.py" "$bmc"
 printf 'agentAddress udp:%s\nrocommunity public 127.0.0.1\n' "$agent" >snmpd.conf
 background snmpd snmpd -f -Lo -C -c snmpd.conf
 mkdir www

@@ -1,5 +1,5 @@
 #!/bin/bash
-# redfish-metrics against stand-in BMCs that have the quirks of real ones (tests/oracles/bmc.py).
+# redfish-metrics against stand-in BMCs that have the quirks of real ones (tests/standins/bmc.py).
 # Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 requires python3 jq curl openssl
@@ -14,7 +14,7 @@ trap 'status=$?; kill "${SERVERS[@]}" 2>/dev/null; end_test $status' EXIT
 bmc() {
   local port
   port=$(free_port)
-  python3 "$ROOT/tests/oracles/bmc.py" "$port" "${@:2}" >"$1.log" 2>&1 &
+  python3 "$ROOT/tests/standins/bmc.py" "$port" "${@:2}" >"$1.log" 2>&1 &
   SERVERS[$1]=$!
   printf -v "$1" '%s' "http://127.0.0.1:$port"
   within 20 is_listening "$port"

@@ -19,7 +19,7 @@ check_server() {
   zabbix_template "$dir" "$1" || fail "the template does not go into $1"
   cd "$dir"
   port=$(free_port)
-  python3 "$ROOT/tests/oracles/bmc.py" "$port" "tree=$WORK/tree/redfish/v1" >bmc.log 2>&1 &
+  python3 "$ROOT/tests/standins/bmc.py" "$port" "tree=$WORK/tree/redfish/v1" >bmc.log 2>&1 &
   # shellcheck disable=SC2064 # the pid of now
   trap "kill $!" EXIT
   within 20 is_listening "$port"

@@ -14,7 +14,7 @@ airflow() {
   end_stand_in
   port=$(free_port)
   URL=http://127.0.0.1:$port
-  python3 "$ROOT/tests/oracles/airflow_faults.py" "$port" "$1" >stand-in.log 2>&1 &
+  python3 "$ROOT/tests/standins/airflow_faults.py" "$port" "$1" >stand-in.log 2>&1 &
   PID=$!
   within 20 curl -s -o /dev/null -X POST "$URL/up"
 }

@@ -17,11 +17,11 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -su
 cat ca.pem >>idp/server.pem
 echo 3600 >idp/lifetime
 IDP_PORT=$(free_port)
-python3 "$ROOT/tests/oracles/oidc_provider.py" "$IDP_PORT" idp &
+python3 "$ROOT/tests/standins/oidc_provider.py" "$IDP_PORT" idp &
 PROVIDER=$!
 within 20 is_listening "$IDP_PORT"
 roles_up "$WORK"
-javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$KAFKA_JARS/libs/kafka-clients-$KAFKA_VERSION.jar" -d classes "$ROOT/tests/oracles/MskValidator.java"
+javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$KAFKA_JARS/libs/kafka-clients-$KAFKA_VERSION.jar" -d classes "$ROOT/tests/standins/MskValidator.java"
 
 KAFKA_USED_PORTS=()
 kafka_port && OIDC=127.0.0.1:$KAFKA_PORT

@@ -75,7 +75,7 @@ proved "a batch is refused if a rollback or a drop has taken earlier ones away"
 
 admin "catalog.create_table('crm.people', pa.schema([('id', pa.int64())]), properties={'write.data.path': 's3://lake/data'})"
 port=$(free_port)
-job python3 "$ROOT/tests/oracles/catalog_front.py" "$port" "$CATALOG" 2>front.log
+job python3 "$ROOT/tests/standins/catalog_front.py" "$port" "$CATALOG" 2>front.log
 front=$JOB
 within 10 is_listening "$port"
 hosted() {

@@ -83,7 +83,7 @@ assert_stderr "32 bits"
 proved "a table that Spark made is written with its types, and its rows get the partitions that Spark gives them"
 
 port=$(free_port)
-job python3 "$ROOT/tests/oracles/catalog_front.py" "$port" "$CATALOG" 2>front.log
+job python3 "$ROOT/tests/standins/catalog_front.py" "$port" "$CATALOG" 2>front.log
 front=$JOB
 within 10 is_listening "$port"
 hosted() { lake-sink --catalog "http://127.0.0.1:$port?warehouse=shop" --namespace shop --topic hosted --roll-bytes 512B --in rows "$@"; }

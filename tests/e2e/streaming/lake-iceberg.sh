@@ -93,7 +93,7 @@ assert_table rows s3://lake/plain/rows --lake s3://lake/plain
 proved "in S3, with lost responses and broken connections, each row is there once"
 
 port=$(free_port)
-job python3 "$ROOT/tests/oracles/glue_versions.py" "$port" "$moto" 2>glue.log
+job python3 "$ROOT/tests/standins/glue_versions.py" "$port" "$moto" 2>glue.log
 glue=$JOB
 within 10 is_listening "$port"
 export AWS_ENDPOINT_URL_GLUE=http://127.0.0.1:$port

@@ -26,7 +26,7 @@ proved "moto's rows are printed unchanged, and an empty result gives status 1"
 # From here on, use the faulty stand-in.
 port=$(free_port)
 export AWS_ENDPOINT_URL_ATHENA=http://127.0.0.1:$port
-"$MOTO" "$ROOT/tests/oracles/athena.py" "$port" >requests 2>requests.err &
+"$MOTO" "$ROOT/tests/standins/athena.py" "$port" >requests 2>requests.err &
 echo $! >faults.pid
 s3_wait "$AWS_ENDPOINT_URL_ATHENA"
 expect 0 query --database lakedb --workgroup reports --output s3://answers/x/ --param a=1.50 --param "b=it's" --sql "SELECT 'pages' WHERE 1 = \$a AND 'x' = \$b AND 2 = \$a"

@@ -85,7 +85,7 @@ assert_output "the valid messages are not passed on" <mixed.ndjson
 proved "damaged messages and unknown schemas are rejected"
 
 FRONT_PORT=$(free_port)
-python3 "$ROOT/tests/oracles/registry_front.py" "$FRONT_PORT" "$SCHEMA_REGISTRY_PORT" 2>/dev/null &
+python3 "$ROOT/tests/standins/registry_front.py" "$FRONT_PORT" "$SCHEMA_REGISTRY_PORT" 2>/dev/null &
 FRONT_PIDS+=($!)
 within 20 is_listening "$FRONT_PORT"
 make_ca ca

@@ -8,7 +8,7 @@ for script in demo stream-demo stream-up; do
   grep -q "scripts/$script \[--" "$OUT" || fail "$script --help does not show how it is used"
 done
 need python3=python3 jq=jq || skip "python3 or jq is missing"
-expect 0 "$ROOT/scripts/stream-demo" --rows 20000
+expect 0 "$ROOT/tests/demo/stream-demo" --rows 20000
 grep -q 'Every count adds up' "$OUT" || fail "it does not say that its counts add up"
 [ "$(grep -o '^[0-9]* commands' "$OUT" | cut -d' ' -f1)" -ge 1 ] || fail "no command was killed"
 proved "$(grep -o '^[0-9]* commands were killed. Every count adds up' "$OUT")"

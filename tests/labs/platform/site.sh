@@ -46,9 +46,9 @@ site_up() {
   site_job "$COREDNS/bin/coredns"
   registry_serve "$WORK/site" registry 5000 "http: {addr: '127.0.0.1:5000', secret: any}"
   git init -q --bare site/git/shop/charts.git
-  site_job python3 "$ROOT/tests/oracles/git_server.py" 8001 "$WORK/site/git" oauth2 "$CHARTS_TOKEN"
+  site_job python3 "$ROOT/tests/standins/git_server.py" 8001 "$WORK/site/git" oauth2 "$CHARTS_TOKEN"
   site_job busybox httpd -f -p 127.0.0.1:8002 -h site/charts
-  site_job python3 "$ROOT/tests/oracles/bmc.py" 443 listen=$BMC_ADDRESS tls=site/server
+  site_job python3 "$ROOT/tests/standins/bmc.py" 443 listen=$BMC_ADDRESS tls=site/server
   front web <<END
 frontend web
   bind $SITE_ADDRESS:443 ssl crt site/server.pem
@@ -65,8 +65,8 @@ END
 observers_up() {
   zabbix_up "$WORK/zabbix" 7.0 CacheUpdateFrequency=10 || fail "Zabbix does not start"
   elastic_up "$WORK" || fail "Elasticsearch does not start"
-  site_job python3 "$ROOT/tests/oracles/lifecycles.py" 8004 "$ELASTIC" elastic/tls/ca.crt
-  PASSWORD=$ELASTIC_PASSWORD site_job python3 "$ROOT/tests/oracles/kibana.py" 8005 kibana
+  site_job python3 "$ROOT/tests/standins/lifecycles.py" 8004 "$ELASTIC" elastic/tls/ca.crt
+  PASSWORD=$ELASTIC_PASSWORD site_job python3 "$ROOT/tests/standins/kibana.py" 8005 kibana
   front observers <<END
 listen zabbix
   mode tcp

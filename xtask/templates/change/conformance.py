@@ -10,7 +10,7 @@ NAMES = ["a", "b", "c"]
 
 
 class Objects(ChangeCommand):
-    """URL and OTHER_URL name two servers (tests/oracles/server.py)."""
+    """URL and OTHER_URL name two servers (tests/standins/server.py)."""
 
     url = ""
 

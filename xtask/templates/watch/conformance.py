@@ -7,7 +7,7 @@ from conformance import ScheduledCommand
 
 
 class Events(ScheduledCommand):
-    """URL names the server (tests/oracles/server.py)."""
+    """URL names the server (tests/standins/server.py)."""
 
     def reset(self):
         # The server cannot forget events, so the state starts after the last one.

@@ -18,7 +18,7 @@ const SECTION: &str = "logging";
 const SHIPPER_COMMANDS: &[&str] = &["journal-tail", "efk-ship"];
 const POD_SHIPPER_COMMANDS: &[&str] = &["log-tail", "log-parse", "kube-enrich"];
 const DASHBOARDS: &str =
-    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../scripts/logs-dashboards.yaml"));
+    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../scripts/dashboards/logs-dashboards.yaml"));
 /// Above es-setup's default, so that a template for `logs-*` does not collide with ours.
 const STREAM_PRIORITY: u32 = 210;
 const ROLLOUT_TIMEOUT_S: u32 = 600;

@@ -139,7 +139,7 @@ stage_package() (
       chmod -R u=rwX,go=rX "$dest/share/bareplane/examples"
       chmod 0755 "$dest"/share/bareplane/examples/*.sh
       # Below /usr, the Debian package links the old name where it is free.
-      [ "$prefix" = /usr ] || install -m 0755 scripts/lib/retry "$dest/bin/retry"
+      [ "$prefix" = /usr ] || install -m 0755 scripts/packaging/retry "$dest/bin/retry"
       ;;
     cluster)
       install -D -m 0755 -t "$dest/share/bareplane/scripts/lib" scripts/lib/on-host
@@ -148,11 +148,11 @@ stage_package() (
       data scripts/ansible scripts/ansible/*
       ;;
     monitoring)
-      data scripts scripts/monitor-alerts.yaml scripts/monitor-grafana.json
+      data scripts scripts/dashboards/monitor-alerts.yaml scripts/dashboards/monitor-grafana.json
       for unit in scripts/units/bareplane-bmc.*; do write "lib/systemd/system/${unit##*/}" <"$unit"; done
       ;;
     logging)
-      data scripts scripts/logs-dashboards.yaml
+      data scripts scripts/dashboards/logs-dashboards.yaml
       write lib/systemd/system/bareplane-logs.service <scripts/units/bareplane-logs.service
       ;;
     delivery)
