@@ -14,25 +14,31 @@
 # Nodes that have joined are compared with the documents first. Another version,
 # role, address, network or cluster ends the run before any host is changed. Other
 # differences, and findings that a command cannot fix, fail the last play.
+#
+# Unlike cluster-up it takes no lock, and every host's root can read the whole document.
 - name: Compare with the running cluster
   hosts: all
   gather_facts: false
   check_mode: false
   tags: [always]
   tasks:
+    # The files of a check must not reach a run that applies. The flows remove such a directory if a check leaves it.
+    - name: Choose the runtime directory
+      ansible.builtin.set_fact:
+        run_dir: "/run/bareplane{{ '/run-%010d' % (10000000000 | random) if ansible_check_mode else '' }}"
     - name: Create the runtime directory
-      ansible.builtin.file: {path: /run/bareplane, state: directory, mode: "0755"}
+      ansible.builtin.file: {path: "{{ run_dir }}", state: directory, mode: "0755"}
       changed_when: false
     - name: Copy the platform document
-      ansible.builtin.copy: {src: "{{ platform }}", dest: /run/bareplane/platform.yaml, mode: "0644"}
+      ansible.builtin.copy: {src: "{{ platform }}", dest: "{{ run_dir }}/platform.yaml", mode: "0600"}
       changed_when: false
     - name: Copy the extra kubeadm document
-      ansible.builtin.copy: {src: "{{ kubeadm_extra }}", dest: /run/bareplane/kubeadm.yaml, mode: "0644"}
+      ansible.builtin.copy: {src: "{{ kubeadm_extra }}", dest: "{{ run_dir }}/kubeadm.yaml", mode: "0600"}
       changed_when: false
       when: kubeadm_extra is defined and 'k8s_cluster' in group_names
     - name: Set the options for the extra document
       ansible.builtin.set_fact:
-        extra_args: "{{ ['--extra', '/run/bareplane/kubeadm.yaml'] if kubeadm_extra is defined else [] }}"
+        extra_args: "{{ ['--extra', run_dir ~ '/kubeadm.yaml'] if kubeadm_extra is defined else [] }}"
     - name: Compare
       ansible.builtin.import_tasks: compare.yaml
 
@@ -133,8 +139,13 @@
           vars: *credentials_vars
           register: credentials
           no_log: true
-        - name: Copy the credentials to this host
-          ansible.builtin.copy: {content: "{{ credentials.content | b64decode }}", dest: /run/bareplane/credentials.json, mode: "0600"}
+        - name: Copy the credentials to this host, for a worker without the certificate key
+          ansible.builtin.copy:
+            content: "{{ credentials.content | b64decode | from_json | combine(withheld) | to_json }}"
+            dest: /run/bareplane/credentials.json
+            mode: "0600"
+          vars:
+            withheld: "{{ {} if 'control_plane' in group_names else {'certificate_key': none, 'certificate_key_expires': none} }}"
           no_log: true
           changed_when: false
         - name: Join
@@ -161,13 +172,13 @@
       changed_when: false
       when: calico is defined
     - name: Copy the manifest
-      ansible.builtin.copy: {content: "{{ manifest.stdout }}\n", dest: /run/bareplane/calico.yaml, mode: "0644"}
+      ansible.builtin.copy: {content: "{{ manifest.stdout }}\n", dest: "{{ run_dir }}/calico.yaml", mode: "0600"}
       check_mode: false
       changed_when: false
       when: calico is defined
     - name: Apply the manifest
       ansible.builtin.include_tasks: {file: on-host.yaml}
-      vars: {part: manifest, argument: /run/bareplane/calico.yaml}
+      vars: {part: manifest, argument: "{{ run_dir }}/calico.yaml"}
       when: calico is defined
 
 - name: Report what needs manual action
@@ -175,6 +186,11 @@
   gather_facts: false
   tags: [always]
   tasks:
+    - name: Remove the directory of a check
+      ansible.builtin.file: {path: "{{ run_dir }}", state: absent}
+      check_mode: false
+      changed_when: false
+      when: ansible_check_mode
     - name: Print the findings
       ansible.builtin.debug: {var: findings}
       when: findings | length > 0

@@ -3,7 +3,7 @@
 - name: "{{ command }}"
   ansible.builtin.command:
     argv: "{{ [bareplane | default('/usr/local/bin') ~ '/' ~ command, 'plan' if ansible_check_mode else 'apply', '--host', inventory_hostname]
-      + command_args | default([]) + ['/run/bareplane/platform.yaml'] + (['--'] + passthrough_args if passthrough_args | default([]) else []) }}"
+      + command_args | default([]) + [run_dir ~ '/platform.yaml'] + (['--'] + passthrough_args if passthrough_args | default([]) else []) }}"
   register: result
   check_mode: false
   changed_when: result.rc == 1 if ansible_check_mode else result.stdout is search('"record":"(change|step)"')

@@ -43,7 +43,7 @@
 - name: Check the version, role, addresses and networks against the document
   ansible.builtin.command:
     argv: "{{ [bareplane | default('/usr/local/bin') ~ ('/kubeadm-init' if 'control_plane' in group_names else '/kubeadm-join'),
-      'plan', '--host', inventory_hostname] + extra_args + ['/run/bareplane/platform.yaml'] }}"
+      'plan', '--host', inventory_hostname] + extra_args + [run_dir ~ '/platform.yaml'] }}"
   when: has_joined and 'k8s_cluster' in group_names
   register: compared
   changed_when: ansible_check_mode and compared.rc == 1

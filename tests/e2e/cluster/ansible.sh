@@ -45,6 +45,7 @@ for name in lb1 cp1 w1; do
   [ "$(recap "$name" changed)" -ge 3 ] || fail "--check does not say what would change on $name: $(tail -5 "$OUT")"
 done
 [ "$(file_metadata)" = "$(cat "$WORK/bare")" ] || fail "--check changed something: $(diff <(file_metadata) "$WORK/bare" | head -5)"
+[ -z "$(hosts exec cp1 find /run/bareplane -name platform.yaml)" ] || fail "--check left its document where an apply would read it"
 proved "--check reports the pending changes and changes nothing"
 
 expect 0 play
