@@ -54,6 +54,7 @@ create() {
   [ ! -d "$DIR" ] || return 0
   for path in {"$RUNS","$STATE"}/run-*; do
     other=${path##*/run-}
+    [[ $other =~ ^[A-Za-z0-9]{10}(-locked)?$ ]] || continue
     if [[ $other == *-locked ]]; then [[ $1 == *-locked ]]; else [ -n "$(find "$path" -maxdepth 0 -mmin +$MAX_AGE_MINUTES 2>/dev/null)" ]; fi || continue
     is_in_use "$other" || delete "$other"
   done
