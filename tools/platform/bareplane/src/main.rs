@@ -1,6 +1,6 @@
 //! Finds and runs Bareplane's commands, writes first documents, and shows the state of the whole platform.
 //!
-//! Without arguments it lists all commands and flows by task. A flow is a shell script that chains commands.
+//! Without arguments it lists all commands and flows by task. A flow runs several commands in order.
 //! `bareplane NAME …` runs one, or says how to install it.
 //!
 //! To find a command, and to start a platform document:
