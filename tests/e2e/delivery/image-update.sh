@@ -50,3 +50,19 @@ jq '.image_updates.images |= [(.[0] | .file = "pins.yaml"), {name: .[1].name, fi
 expect 0 update
 [ "$(git -C charts.git show main:pins.yaml | grep -o "[0-9.]*@$digest" | xargs)" = "1.10.0@$digest 1.0.0@$digest" ] || fail "$(git -C charts.git show main:pins.yaml)"
 proved "a digest behind a tag is replaced, and the strategy digest adds one"
+
+# Under another name the same server is another registry. It would accept the password if it got it.
+other=localhost:${REGISTRY##*:}
+printf 'a: {image: %s/shop/api:1.4.1}\nb: {image: %s/shop/web:1.0.0}\n' "$REGISTRY" "$other" >charts/two.yaml
+git -C charts pull -q origin main && git -C charts add . && git -C charts commit -qm two && git -C charts push -q origin HEAD:main
+tags() { git -C charts.git show main:two.yaml | grep -oE '(api|web):[0-9.]+' | xargs; }
+jq --arg other "$other" '.image_updates.images |= [(.[0] | .file = "two.yaml"), {name: "\($other)/shop/web", file: "two.yaml"}]' settings.json >edited
+cp edited settings.json
+expect 2 update
+assert_stderr 'logins.registry is not used'
+for expected in "$REGISTRY api:1.10.0 web:1.0.0" "$other api:1.10.0 web:1.0.1"; do
+  jq --arg image "${expected%% *}/tools/ci:1" '.image_updates += {$image}' edited >settings.json
+  expect 2 update
+  [ "$(tags)" = "${expected#* }" ] || fail "with the job's image in ${expected%% *}: $(tags)"
+done
+proved "of several registries, only that of the job's image gets the login"
