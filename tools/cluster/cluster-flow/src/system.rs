@@ -16,6 +16,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::fstat;
 use nix::unistd::Pid;
 use process::StopSignal;
+use rustix::termios::tcgetwinsize;
 
 use crate::lock::{ClusterLock, LockRequest};
 use crate::run::{Outcome, Stop};
@@ -173,7 +174,11 @@ impl System for Machine {
             has_stdout: io::stdout().is_terminal(),
             has_stderr: io::stderr().is_terminal(),
             is_shared: stdout == stderr,
-            columns: cli::terminal_columns(),
+            // Unlike `cli::terminal_columns`, this also works on a console that knows no number of rows.
+            columns: tcgetwinsize(io::stdout())
+                .ok()
+                .map(|size| size.ws_col.into())
+                .filter(|count| *count > 0),
         }
     }
 

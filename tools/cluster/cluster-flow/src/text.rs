@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::reply::{HostResult, Outline};
 
 const DEFAULT_WIDTH: usize = 80;
+const MIN_WIDTH: usize = 40;
 const HOST_COLUMN: usize = 48;
 const MAX_LISTED_HOSTS: usize = 20;
 const MAX_DIFF_BYTES: usize = 400;
@@ -98,7 +99,12 @@ fn short_diff(diff: &str) -> Option<String> {
 
 impl Renderer {
     pub(crate) fn new(tool: &str, is_plan: bool, columns: Option<usize>) -> Self {
-        Self { tool: tool.to_owned(), is_plan, width: columns.unwrap_or(DEFAULT_WIDTH), ..Self::default() }
+        Self {
+            tool: tool.to_owned(),
+            is_plan,
+            width: columns.unwrap_or(DEFAULT_WIDTH).max(MIN_WIDTH),
+            ..Self::default()
+        }
     }
 
     /// Returns the lines of the changes and findings that are not printed yet.
