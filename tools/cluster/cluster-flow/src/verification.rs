@@ -83,7 +83,9 @@ impl Run {
     fn start_traffic_check(&mut self) -> Outcome<RemoteCall> {
         let seed =
             if self.has_cluster() && !self.skips_check("traffic") { self.seed() } else { Hosts::default() };
-        self.start_on(&seed, &self.verify_command().args(["--checks", "traffic", "--wait", "20s"]))
+        // After an outage of the API, kube-proxy's watches back off for up to a minute, and miss the check's Service.
+        let wait = if self.is_running() || self.hosts().joined().is_empty() { "20s" } else { "90s" };
+        self.start_on(&seed, &self.verify_command().args(["--checks", "traffic", "--wait", wait]))
     }
 
     /// Starts the check beside the parts of a run that expects no change. It mostly waits for its pods.
