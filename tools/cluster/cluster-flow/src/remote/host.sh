@@ -25,7 +25,8 @@ state() {
 }
 
 # is_in_use ID: whether a process names the run's directory. A step continues when its run is interrupted.
-is_in_use() { echo "bareplane/run-$1" | grep -qsFf - /proc/[0-9]*/cmdline; }
+# shellcheck disable=SC2062 # the pattern comes from standard input
+is_in_use() { echo "bareplane/run-$1" | grep -qsF --file=- /proc/[0-9]*/cmdline; }
 
 # delete ID: the paths are relative, so that these commands do not count as users of the directory.
 delete() {
