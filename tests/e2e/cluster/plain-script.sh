@@ -11,12 +11,12 @@ cluster document ha "$KUBERNETES_VERSION" >platform.yaml
 cluster bare "$WORK/platform.yaml"
 add_cluster_setting 'cni: {calico: v3.31.7, encap: vxlan}'
 sed -Ei "s|^(  - \{name: ([a-z0-9]+),.*)\}|\1, ssh: {host: \2, config: $LAB_SSH_CONFIG}}|" platform.yaml
-{ cat "$ROOT/tests/labs/kube-proxy-lab.yaml" && echo --- && cat "$ROOT/tests/labs/etcd-lab.yaml"; } >extra.yaml
+cp "$ROOT"/tests/labs/{kube-proxy,etcd}-lab.yaml .
 mkdir bin
 cp "$ROOT/scripts/examples/build-cluster" bin
 ln -s "$BAREPLANE_BIN"/{inventory,ssh-fan,repo-setup,node-prep,runtime-config,lb-{render,apply},ha-{vipcheck,notify},kubeadm-{init,join},calico-cidr} bin
 
-expect 0 client env PATH="$WORK/bin:/usr/bin:/bin" KUBEADM_EXTRA=extra.yaml \
+expect 0 client env PATH="$WORK/bin:/usr/bin:/bin" KUBEADM_EXTRA="kube-proxy-lab.yaml etcd-lab.yaml" \
   build-cluster platform.yaml "$PACKAGE_MIRROR/key.asc" "$ROOT/tests/fixtures/examples/calico.yaml" --mirror file:/opt/mirror
 LAB_KUBECONFIG=$WORK/admin.conf
 [ "$(stat -c %a admin.conf)" = 600 ] || fail "others can read the kubeconfig"
