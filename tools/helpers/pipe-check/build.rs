@@ -112,6 +112,9 @@ fn write_usages(page: &str, tool: &str, commands: &mut String) -> std::fmt::Resu
 fn write_flow(script: &str, name: &str, commands: &mut String) -> std::fmt::Result {
     writeln!(commands, "command\t{name}\tany\t\noption\t\t-h,--help,-V,--version\t")?;
     let header = script.lines().take_while(|line| line.starts_with('#'));
+    if header.clone().any(|line| line.contains(", -v ")) {
+        writeln!(commands, "option\t\t-v,--verbose\t")?;
+    }
     for option in header.flat_map(|line| line.match_indices("--").map(|(start, _)| &line[start..])) {
         let (option, rest) = option
             .split_at(option.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(option.len()));
