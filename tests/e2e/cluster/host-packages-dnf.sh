@@ -76,7 +76,8 @@ sources() {
 }
 in_overlay install -D "$WORK/platform.yaml" /run/bareplane/platform.yaml
 expect 0 sources "$KUBERNETES_VERSION"
-assert_records 'all(.check == "containerd")'
+# The mirror has no containerd, which is a finding unless this machine has one.
+assert_records 'none(.check != "containerd")'
 expect 0 sources "${KUBERNETES_VERSION}0"
 assert_records 'any(.check == "kubernetes-packages" and (.current | endswith(".99")))'
 [ "$(cd changes/up && find etc var run -type f 2>/dev/null | grep -v ^var/lib/rpm)" = run/bareplane/platform.yaml ] ||
