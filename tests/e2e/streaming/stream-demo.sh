@@ -3,9 +3,9 @@
 # verified.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
-for script in demo stream-demo stream-up; do
-  expect 0 "$ROOT/scripts/$script" --help
-  grep -q "scripts/$script \[--" "$OUT" || fail "$script --help does not show how it is used"
+for script in scripts/demo tests/demo/stream-demo scripts/stream-up; do
+  expect 0 "$ROOT/$script" --help
+  grep -q "$script \[--" "$OUT" || fail "$script --help does not show how it is used"
 done
 need python3=python3 jq=jq || skip "python3 or jq is missing"
 expect 0 "$ROOT/tests/demo/stream-demo" --rows 20000
