@@ -36,7 +36,7 @@ impl HostFile {
     }
 }
 
-/// What the run has put on the hosts.
+/// The directories, files and programs that the run has put on the hosts.
 pub(crate) struct HostDirs {
     pub(super) id: String,
     /// The hosts on which the directory may exist.
@@ -60,7 +60,7 @@ impl HostDirs {
         format!("{SHARED_DIR}/run-{}", self.id)
     }
 
-    /// Returns the directory for files that are too large for /run. Whoever uses it creates it.
+    /// Returns the directory for files that are too large for /run. The caller creates it.
     pub(crate) fn disk_path(&self) -> String {
         format!("/var/lib/bareplane/run-{}", self.id)
     }

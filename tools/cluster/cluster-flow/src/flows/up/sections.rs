@@ -1,4 +1,4 @@
-//! What the optional sections share: logins, changes on their servers, and the agents on the hosts.
+//! Shared steps of the optional sections: logins, changes on their servers, and the agents on the hosts.
 
 use std::path::PathBuf;
 use std::{env, fs};
