@@ -13,8 +13,8 @@ use cidr::Cidr;
 use yaml::{Field, MappingReader};
 
 use crate::model::{
-    Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, Listener, LoadBalancing,
-    Network, Platform, Role, Runtime, Ssh, Swap,
+    Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
+    LoadBalancing, Network, Platform, Role, Runtime, Ssh, Swap,
 };
 use crate::operation::Selinux;
 use crate::{defaults, rules};
@@ -71,6 +71,9 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         cni: keys.optional("cni", decode_cni),
         other_cni: keys.optional("other_cni", operation::decode_other_cni),
         kube_proxy: keys.optional_or("kube_proxy", defaults::kube_proxy(), Field::boolean),
+        failover: keys.optional_or("failover", Failover::default(), |f| {
+            f.one_of(&[("standard", Failover::Standard), ("fast", Failover::Fast)])
+        }),
         swap: keys.optional_or("swap", Swap::default(), |f| {
             f.one_of(&[("off", Swap::Off), ("no-swap", Swap::NoSwap), ("limited-swap", Swap::LimitedSwap)])
         }),

@@ -22,8 +22,8 @@ mod view;
 pub use catalog::{METALLB_POOL, host_and_port};
 pub use check::networks::list_networks as networks;
 pub use model::{
-    Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, Listener, LoadBalancing,
-    Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,
+    Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
+    LoadBalancing, Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,
 };
 pub use operation::{
     CniPort, Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, Proxy, Selinux, TurnCheck,

@@ -75,6 +75,9 @@ pub struct Cluster {
     /// Whether kube-proxy runs.
     #[serde(default = "crate::defaults::kube_proxy", skip_serializing_if = "Clone::clone")]
     pub kube_proxy: bool,
+    /// How fast the cluster and its add-ons react to a dead node.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failover: Failover,
     /// The swap policy of the nodes.
     #[serde(default)]
     pub swap: Swap,
@@ -180,6 +183,18 @@ pub enum Encap {
     Vxlan,
     /// VXLAN between subnets only.
     VxlanCrossSubnet,
+}
+
+/// How fast the cluster and its add-ons react to a dead node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Failover {
+    /// The defaults of Kubernetes and of the charts.
+    #[default]
+    Standard,
+    /// Short timers, graceful node shutdown, reserved resources, and an ingress that retries on another pod.
+    Fast,
 }
 
 /// The swap policy of the nodes.

@@ -50,6 +50,7 @@ fn three_control_planes() -> (&'static str, Value) {
 fn accepts_and_refuses_values_of_each_key() {
     for (path, valid, invalid) in [
         ("cluster.kube_proxy", json!(false), json!(["no"])),
+        ("cluster.failover", json!("fast"), json!(["quick", true])),
         ("cluster.kubeadm.extra", json!(["a b.yaml", "/c"]), json!([["~/a"], ["https://a/b"], "a"])),
         ("cluster.kubeadm.args", json!(["--v=5"]), json!([[""]])),
         ("cluster.skip_checks", json!(["time", "calico"]), json!([["clock"]])),

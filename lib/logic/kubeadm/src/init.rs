@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv6Addr, SocketAddr};
 
-use platform::{Host, Platform, Role, Swap};
+use platform::{Failover, Host, Platform, Role, Swap};
 use serde_json::{Value, json};
 
 use crate::document::{self, ApiVersion, authority, flag_list, json_object, node_address, to_yaml_documents};
 use crate::error::invalid;
-use crate::{CertificateKey, ExtraConfig, Result, Token, api_server};
+use crate::{CertificateKey, ExtraConfig, Result, Token, api_server, failover};
 
 /// Options of `kubeadm init` that are not in the platform document.
 #[derive(Clone, Debug)]
@@ -138,6 +138,10 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
         api_server::check_no_repeated_flag(&flags, merged_args)?;
     }
     api_server::add_volumes(cluster, &mut configs[1])?;
+    if cluster.failover == Failover::Fast {
+        failover::add_flags(&mut configs[1], options.api_version);
+        failover::add_kubelet_settings(&mut configs[2]);
+    }
     Ok(configs)
 }
 

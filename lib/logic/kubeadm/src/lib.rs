@@ -25,6 +25,7 @@ mod drift;
 pub mod encryption;
 mod error;
 mod extra_config;
+mod failover;
 mod init;
 mod inspect;
 mod invocation;

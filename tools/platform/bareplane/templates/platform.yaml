@@ -13,6 +13,8 @@ cluster:
   kubernetes: "1.36.3"
   # The pod network. For another one, write `other_cni` instead.
   cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
+  # A silent node loses its traffic after 20 s, and its pods 30 s later. `standard` waits 50 s, then 5 minutes.
+  failover: fast
 #  registry_mirrors: {docker.io: ["https://mirror.lan"]}
 
 network:

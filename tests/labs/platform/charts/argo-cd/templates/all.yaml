@@ -22,6 +22,8 @@ data:
   {{- end }}
 {{- end }}
 {{- range $name, $port := dict "redis" 6379 "repo-server" 8081 "server" 8080 "application-controller" 8082 }}
+{{- $key := get (dict "repo-server" "repoServer" "application-controller" "controller") $name | default $name }}
+{{- $values := get $.Values $key | default dict }}
 ---
 apiVersion: v1
 kind: Service
@@ -32,15 +34,20 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: argocd-{{ $name }}}
 spec:
+  replicas: {{ $values.replicas | default 1 }}
   selector: {matchLabels: {app: {{ $name }}}}
   template:
     metadata: {labels: {app: {{ $name }}}}
     spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 5
+      {{- range $values.topologySpreadConstraints }}
+      topologySpreadConstraints: [{{ merge (dict "labelSelector" (dict "matchLabels" (dict "app" $name))) . | toJson }}]
+      {{- end }}
       containers:
         - name: main
           image: quay.io/argoproj/argocd:lab
+          resources: {{ $values.resources | default dict | toJson }}
           {{- if eq $name "redis" }}
           command: [redis-server, --protected-mode, "no", --save, ""]
           {{- end }}

@@ -26,4 +26,5 @@ spec:
       containers:
         - name: provisioner
           image: docker.io/rancher/local-path-provisioner:lab
+          resources: {{ .Values.resources | default dict | toJson }}
           args: [start, --namespace, {{ .Release.Namespace }}, --service-account-name, default]

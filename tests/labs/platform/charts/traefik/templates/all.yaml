@@ -7,11 +7,19 @@ apiVersion: v1
 kind: Service
 metadata: {name: traefik}
 spec:
-  type: {{ .Values.service.spec.type }}
+  {{- toYaml .Values.service.spec | nindent 2 }}
   selector: {app: traefik}
   ports:
     - {name: web, port: 80, targetPort: 8000, nodePort: {{ .Values.ports.web.nodePort }}}
     - {name: websecure, port: 443, targetPort: 8443, nodePort: {{ .Values.ports.websecure.nodePort }}}
+---
+{{- $file := .Values.providers.file | default dict }}
+{{- if $file.enabled }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: traefik-file-provider}
+data: {config.yml: {{ toYaml $file.content | quote }}}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: {{ .Values.deployment.kind }}
@@ -22,17 +30,38 @@ spec:
   template:
     metadata: {labels: {app: traefik}}
     spec:
+      priorityClassName: "{{ .Values.priorityClassName }}"
+      {{- if $file.enabled }}
+      volumes: [{name: dynamic, configMap: {name: traefik-file-provider}}]
+      {{- end }}
       containers:
         - name: traefik
           image: docker.io/traefik:lab
           resources: {{ toJson .Values.resources }}
-          readinessProbe: {httpGet: {path: /ping, port: 8080}, timeoutSeconds: 5}
+          readinessProbe:
+            httpGet: {path: /ping, port: 8080}
+            {{- .Values.readinessProbe | default (dict "timeoutSeconds" 5) | toYaml | nindent 12 }}
+          {{- if $file.enabled }}
+          volumeMounts: [{name: dynamic, mountPath: /etc/traefik/dynamic}]
+          {{- end }}
           args:
             - --entryPoints.web.address=:8000/tcp
             - --entryPoints.websecure.address=:8443/tcp
             - --entryPoints.websecure.http.tls=true
             {{- range $name, $port := .Values.ports }}
             - --entryPoints.{{ $name }}.transport.lifeCycle.requestAcceptGraceTimeout={{ $port.transport.lifeCycle.requestAcceptGraceTimeout }}
+            {{- with dig "http" "middlewares" list $port }}
+            - --entryPoints.{{ $name }}.http.middlewares={{ join "," . }}
+            {{- end }}
+            {{- with $port.proxyProtocol }}
+            - --entryPoints.{{ $name }}.proxyProtocol.trustedIPs={{ join "," .trustedIPs }}
+            {{- end }}
+            {{- end }}
+            {{- if $file.enabled }}
+            - --providers.file.directory=/etc/traefik/dynamic
+            {{- end }}
+            {{- range .Values.additionalArguments }}
+            - {{ quote . }}
             {{- end }}
             - --global.checkNewVersion={{ .Values.global.checkNewVersion }}
             - --ping=true

@@ -3,8 +3,10 @@
 use std::net::IpAddr;
 
 use data_encoding::BASE64;
-use platform::{Addon, Listener, Login, METALLB_POOL, Platform, Role, host_and_port};
+use platform::{Addon, Failover, Listener, Login, METALLB_POOL, Platform, Role, host_and_port};
 use serde_json::{Map, Value, json};
+
+use super::failover;
 
 const ELASTIC_VERSION: &str = "8.19.6";
 /// The annotation with the condition for which node-step waits.
@@ -41,6 +43,9 @@ impl Renderer<'_> {
             _ => json!({}),
         };
         merge(&mut values, json!(self.addon.values));
+        if self.addon.is_built_in && self.platform.cluster.failover == Failover::Fast {
+            failover::add_values(&mut values, &self.addon.name, self.platform);
+        }
         Ok(values)
     }
 
@@ -66,9 +71,13 @@ impl Renderer<'_> {
         self.addon.values.get(key).cloned().unwrap_or_else(|| default.into())
     }
 
-    fn memory(&self) -> Value {
+    fn resources(&self) -> Value {
         let memory = json!({"memory": self.setting("memory", "2Gi")});
-        json!({"requests": memory, "limits": memory})
+        let mut resources = json!({"requests": memory, "limits": memory});
+        if self.platform.cluster.failover == Failover::Fast {
+            resources["requests"]["cpu"] = "250m".into();
+        }
+        resources
     }
 
     fn traefik(&self) -> Value {
@@ -165,7 +174,7 @@ impl Renderer<'_> {
                 "auth": {"fileRealm": [{"secretName": "logs-admin"}]},
                 "volumeClaimDeletePolicy": "DeleteOnScaledownOnly",
                 "nodeSets": [{"name": "default", "count": count, "config": {"node.store.allow_mmap": false},
-                    "podTemplate": {"spec": {"containers": [{"name": "elasticsearch", "resources": self.memory()}]}},
+                    "podTemplate": {"spec": {"containers": [{"name": "elasticsearch", "resources": self.resources()}]}},
                     "volumeClaimTemplates": [{"metadata": {"name": "elasticsearch-data"}, "spec": claim}]}]}});
         if count == 1 {
             // No budget, which would forbid every drain of its node.
@@ -213,7 +222,7 @@ impl Renderer<'_> {
         vec![
             json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaNodePool",
                 "metadata": {"name": "nodes", "labels": {"strimzi.io/cluster": "main"}},
-                "spec": {"replicas": replicas, "roles": ["controller", "broker"], "storage": storage, "resources": self.memory(),
+                "spec": {"replicas": replicas, "roles": ["controller", "broker"], "storage": storage, "resources": self.resources(),
                     "template": {"pod": {"topologySpreadConstraints": [spread]}}}}),
             json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "Kafka",
                 "metadata": {"name": "main", "annotations": {WAIT_FOR: "condition=Ready"}}, "spec": {"kafka": kafka}}),

@@ -7,6 +7,7 @@ mod addon_files;
 mod calico;
 mod catalog;
 mod comparison;
+mod failover;
 mod kubeadm;
 mod parts;
 mod prerequisites;

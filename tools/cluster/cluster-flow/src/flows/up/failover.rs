@@ -1,0 +1,141 @@
+//! The values that `cluster.failover: fast` adds to the charts of the catalog.
+
+use platform::{Platform, Role};
+use serde_json::{Value, json};
+
+const RETRY_MIDDLEWARE: &str = "bareplane-retry";
+const TRAEFIK_OPTIONS: [(&str, &str); 2] = [
+    ("--serversTransport.forwardingTimeouts.dialTimeout=", "100ms"),
+    // Each idle connection to a dead pod loses one request.
+    ("--serversTransport.forwardingTimeouts.idleConnTimeout=", "1s"),
+];
+/// Traefik may pick the dead pod again. With one of two pods dead, a request in 2^15 does so every time.
+const ATTEMPTS: u8 = 15;
+
+/// Completes the values of the add-on `name`. Those that it has stay.
+pub(super) fn add_values(values: &mut Value, name: &str, platform: &Platform) {
+    match name {
+        "traefik" => add_traefik_values(values),
+        "argocd" => add_defaults(values, argocd(platform)),
+        "local-path" => add_defaults(values, requests("10m", "32Mi")),
+        "metallb" => add_defaults(values, json!({"controller": requests("10m", "64Mi")})),
+        _ => {}
+    }
+}
+
+fn requests(cpu: &str, memory: &str) -> Value {
+    json!({"resources": {"requests": {"cpu": cpu, "memory": memory}}})
+}
+
+fn argocd(platform: &Platform) -> Value {
+    let small = requests("10m", "64Mi");
+    let mut replicated = requests("50m", "128Mi");
+    replicated["replicas"] = platform.with_role(Role::Worker).count().clamp(1, 2).into();
+    // The chart adds the selector.
+    replicated["topologySpreadConstraints"] = json!([{"maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
+        "whenUnsatisfiable": "DoNotSchedule", "nodeTaintsPolicy": "Honor", "matchLabelKeys": ["pod-template-hash"]}]);
+    json!({"server": replicated, "repoServer": replicated, "controller": requests("100m", "256Mi"),
+        "redis": small, "dex": small, "applicationSet": small, "notifications": small})
+}
+
+fn add_traefik_values(values: &mut Value) {
+    // Without `status`, Traefik retries only while it has sent nothing, so no request is delivered twice.
+    let middlewares = json!({RETRY_MIDDLEWARE: {"retry": {"attempts": ATTEMPTS}}});
+    let entry_point = json!({"http": {"middlewares": []}});
+    let defaults = json!({
+        // Otherwise a healthy node would forward connections, and the balancers' checks, to a dead one.
+        "service": {"spec": {"externalTrafficPolicy": "Local"}},
+        // It stops after the applications when its node shuts down.
+        "priorityClassName": "system-cluster-critical",
+        // /ping succeeds before the routes are loaded, and one slow probe must not take the node out.
+        "readinessProbe": {"initialDelaySeconds": 5, "periodSeconds": 3, "failureThreshold": 3, "timeoutSeconds": 5},
+        "providers": {"file": {"enabled": true, "content": {"http": {"middlewares": middlewares}}}},
+        "ports": {"web": entry_point, "websecure": entry_point},
+        "additionalArguments": [],
+    });
+    // The chart's file provider would replace one that the document configures by an argument.
+    if has_argument(values, "--providers.file.") {
+        add_defaults(values, json!({"providers": {"file": {"enabled": false}}}));
+    }
+    add_defaults(values, defaults);
+    let file = &values["providers"]["file"];
+    // A middleware that does not exist would disable every route.
+    if file["enabled"] != true || file["content"]["http"]["middlewares"][RETRY_MIDDLEWARE].is_null() {
+        cli::warn_with_hint(
+            "add-on traefik: its values leave no place for the retry middleware, so a dead node fails requests",
+            "write your dynamic configuration as a mapping in providers.file.content",
+        );
+        return;
+    }
+    for port in ["web", "websecure"] {
+        append(values, &format!("/ports/{port}/http/middlewares"), format!("{RETRY_MIDDLEWARE}@file"));
+    }
+    for (option, value) in TRAEFIK_OPTIONS {
+        if !has_argument(values, option) {
+            append(values, "/additionalArguments", format!("{option}{value}"));
+        }
+    }
+}
+
+/// Traefik ignores the case of its options.
+fn has_argument(values: &Value, prefix: &str) -> bool {
+    let mut arguments =
+        values["additionalArguments"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    arguments.any(|argument| argument.to_lowercase().starts_with(&prefix.to_lowercase()))
+}
+
+fn append(values: &mut Value, pointer: &str, item: String) {
+    if let Some(Value::Array(items)) = values.pointer_mut(pointer) {
+        items.push(item.into());
+    }
+}
+
+/// Adds the keys that `values` lacks. Its `resources` stay whole, since a request above their limit is invalid.
+fn add_defaults(values: &mut Value, defaults: Value) {
+    let (Value::Object(values), Value::Object(defaults)) = (values, defaults) else { return };
+    for (key, default) in defaults {
+        match values.get_mut(&key) {
+            Some(_) if key == "resources" => {}
+            Some(value) => add_defaults(value, default),
+            None => drop(values.insert(key, default)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_documents_lists_are_extended_and_its_timeout_wins() {
+        let own_timeout = "--serverstransport.forwardingtimeouts.dialtimeout=2s";
+        let mut values = json!({"additionalArguments": [own_timeout], "ports": {"web": {"http": {"middlewares": ["a@file"]}}}});
+        add_traefik_values(&mut values);
+        assert_eq!(values["ports"]["web"]["http"]["middlewares"], json!(["a@file", "bareplane-retry@file"]));
+        let idle_timeout = "--serversTransport.forwardingTimeouts.idleConnTimeout=1s";
+        assert_eq!(values["additionalArguments"], json!([own_timeout, idle_timeout]));
+    }
+
+    #[test]
+    fn no_route_refers_to_a_middleware_that_is_not_loaded() {
+        for mut values in [
+            json!({"providers": {"file": {"enabled": false}}}),
+            json!({"providers": {"file": {"content": "http: {}"}}}),
+            json!({"additionalArguments": ["--providers.file.filename=/own.yml"]}),
+        ] {
+            add_traefik_values(&mut values);
+            assert!(
+                !values.to_string().contains("@file") && !values.to_string().contains("dialTimeout"),
+                "{values}"
+            );
+        }
+    }
+
+    #[test]
+    fn no_request_is_added_to_the_documents_limits() {
+        let own = json!({"resources": {"limits": {"memory": "20Mi"}}});
+        let mut values = own.clone();
+        add_defaults(&mut values, requests("10m", "32Mi"));
+        assert_eq!(values, own);
+    }
+}
