@@ -26,4 +26,4 @@
 pub mod lint;
 mod timing;
 
-pub use timing::{Detection, Timing, VrrpVersion};
+pub use timing::{Detection, Timing, VrrpVersion, address_stays_without_api};

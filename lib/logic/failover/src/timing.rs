@@ -205,6 +205,19 @@ impl Timing {
     }
 }
 
+/// Returns the prediction for the applications behind balancers that keep the address without any API server.
+pub fn address_stays_without_api() -> Prediction {
+    Prediction {
+        case: "api-down".into(),
+        min_ms: 0,
+        max_ms: Some(0),
+        unknown: false,
+        formula: "0".into(),
+        why: "no API server responds, and the address stays for the applications".into(),
+        fate: None,
+    }
+}
+
 /// Returns the time that `ha-vipcheck --watch` needs to detect a hang. While one probe is pending, the next
 /// starts half an interval later.
 pub(crate) fn hang_detection_ms(interval_ms: u32, timeout_ms: u32, fall: u32) -> f64 {

@@ -43,6 +43,15 @@
 //! failure after connecting. With the default, `fail`, a node that cannot reach any
 //! API server gives up the address.
 //!
+//! A balancer that also serves applications must keep the address for them. Give it
+//! a `--fallback-url` that succeeds while haproxy reaches a worker, and a `--peer-url`
+//! for each other balancer. Without the API it then stays healthy, unless the fallback
+//! fails too, or the API responds through a peer (reason `peer`). With `--vip`, it
+//! becomes healthy again if no such peer takes the address.
+//!
+//! `--watch` yields to a peer after 3 s, so the address stays when the API returns.
+//! After a handover that did not last it waits ten times as long, up to ten minutes.
+//!
 //! # Watching
 //!
 //! keepalived runs a script at most once per second, but reacts to a file at once.
@@ -86,6 +95,7 @@
 // `TrackFile`.
 mod debounce;
 mod outcome;
+mod peers;
 mod pids;
 mod round;
 mod stats_socket;
@@ -106,6 +116,7 @@ use crate::round::Checker;
 
 #[derive(Debug, Parser)]
 #[command(group = ArgGroup::new("checks").required(true).multiple(true).args(["urls", "haproxy_socket", "pidfile", "maintenance_file", "track_age"]))]
+#[command(group = ArgGroup::new("api_urls").multiple(true).args(["urls", "peer_urls"]))]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent command-line flag")]
 struct Args {
     /// URL to check; may be repeated
@@ -133,7 +144,7 @@ struct Args {
     #[arg(long, value_name = "DURATION", default_value = "800ms")]
     timeout: cli::Duration,
     /// Also check the first URL at this address, if this node holds it
-    #[arg(long, value_name = "ADDRESS", requires = "urls")]
+    #[arg(long, value_name = "ADDRESS", requires = "api_urls")]
     vip: Option<IpAddr>,
     /// haproxy's stats socket, to count its servers
     #[arg(long, value_name = "SOCKET")]
@@ -153,6 +164,12 @@ struct Args {
     /// Result if haproxy works but the API behind it does not
     #[arg(long, value_name = "VERDICT", default_value = "fail")]
     api_down_is: ApiDownPolicy,
+    /// Stay healthy without the API while this URL succeeds
+    #[arg(long, value_name = "URL", conflicts_with = "api_down_is")]
+    fallback_url: Option<String>,
+    /// The API through another balancer, which is preferred to the fallback; may be repeated
+    #[arg(long = "peer-url", value_name = "URL", requires = "fallback_url")]
+    peer_urls: Vec<String>,
     /// Warn if a certificate expires within this time
     #[arg(long, value_name = "DURATION")]
     cert_warn: Option<cli::Duration>,

@@ -2,12 +2,14 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use load_balancing_records::{Check, CheckedVip, VipCheck};
 use probe::Cause;
 
 use crate::outcome::{RoundResult, mark_failed, millis, passed_check};
+use crate::peers::PeerCheck;
 use crate::pids::ProcessTracker;
 use crate::stats_socket::HaproxyCheck;
 use crate::urls::{UrlChecker, is_local_address};
@@ -24,13 +26,15 @@ pub(crate) struct Checker {
     maintenance_file: Option<PathBuf>,
     track_age: Option<(PathBuf, Duration)>,
     api_down: ApiDownPolicy,
+    fallback: UrlChecker,
+    peers: Arc<PeerCheck>,
 }
 
 impl Checker {
     /// Builds the checks from the arguments. Host names must resolve by `deadline`.
     pub(crate) fn new(args: &Args, deadline: Instant) -> cli::Result<Self> {
         Ok(Self {
-            urls: UrlChecker::new(args, deadline)?,
+            urls: UrlChecker::new(&args.urls, args, deadline)?,
             accept_any_url: args.any,
             vip: args.vip,
             haproxy: args.haproxy_socket.as_ref().map(|path| HaproxyCheck::new(args, path)),
@@ -38,6 +42,8 @@ impl Checker {
             maintenance_file: args.maintenance_file.clone(),
             track_age: args.track_age.clone().map(|file| (file, *args.max_age)),
             api_down: args.api_down_is,
+            fallback: UrlChecker::new(args.fallback_url.as_slice(), args, deadline)?,
+            peers: PeerCheck::start(args, deadline)?,
         })
     }
 
@@ -61,21 +67,37 @@ impl Checker {
             self.track_age.as_ref().map(|(file, max_age)| track::check_freshness(file, *max_age, deadline)),
         );
         let haproxy = self.haproxy.as_ref().map(|haproxy| haproxy.run(deadline));
+        // Before the URLs, since a silent API server uses up the time limit.
+        let may_need_fallback = !self.urls.is_empty() || haproxy.as_ref().is_some_and(|check| !check.ok);
+        let fallback = may_need_fallback.then(|| self.fallback.run(false, deadline).pop()).flatten();
+        let fallback = fallback.map(|result| Check { name: "fallback".into(), ..result.check });
         let url_results = self.urls.run(vip.as_ref().is_some_and(|vip| vip.local), deadline);
         if let Some(local_failure) = url_results.iter().find(|result| result.cause == Some(Cause::Local)) {
             let url = local_failure.check.url.clone().unwrap_or_default();
             let reason = local_failure.check.error_text.clone().unwrap_or_default();
             return Err(cli::Error::unavailable(format!("asking {url}"), reason));
         }
-        let failure = verdict::first_failure(
+        let mut failure = verdict::first_failure(
             &checks,
             haproxy.as_ref(),
             &url_results,
             self.accept_any_url,
             self.api_down,
         );
+        let is_degraded = failure.is_some()
+            && fallback.as_ref().is_some_and(|check| check.ok)
+            && verdict::first_failure(&checks, haproxy.as_ref(), &[], false, ApiDownPolicy::Ok).is_none();
         checks.extend(haproxy);
         checks.extend(url_results.into_iter().map(|result| result.check));
+        checks.extend(fallback);
+        if self.peers.should_yield(is_degraded, deadline) {
+            let message = "another balancer reaches the API".to_owned();
+            let check = mark_failed(passed_check("peer", started_at), None, "better", Some(message));
+            failure = Some(verdict::failure_reason(&check));
+            checks.push(check);
+        } else if is_degraded {
+            failure = None;
+        }
         let timed_out = checks.iter().any(|check| check.error.as_deref() == Some("timeout"));
         let verdict = VipCheck {
             time: cli::rfc3339(SystemTime::now()).to_string(),

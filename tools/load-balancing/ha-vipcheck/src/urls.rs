@@ -35,11 +35,11 @@ pub(crate) struct UrlResult {
 }
 
 impl UrlChecker {
-    pub(crate) fn new(args: &Args, deadline: Instant) -> cli::Result<Self> {
+    pub(crate) fn new(urls: &[String], args: &Args, deadline: Instant) -> cli::Result<Self> {
         let trust = match &args.cacert {
             Some(file) => Trust::ca_file(file).invalid("reading --cacert")?,
             None if args.insecure => Trust::Insecure,
-            None if args.urls.iter().any(|url| url.starts_with("https:")) => {
+            None if urls.iter().any(|url| url.starts_with("https:")) => {
                 return Err(cli::Error::invalid("reading arguments", "an https URL needs --cacert").hint(
                     "give the CA file, such as /etc/kubernetes/pki/ca.crt; --insecure accepts any certificate",
                 ));
@@ -57,20 +57,24 @@ impl UrlChecker {
             })
         };
         let check_name = |n: usize| if n == 0 { "local".to_owned() } else { format!("url-{}", n + 1) };
-        let urls: cli::Result<Vec<_>> =
-            args.urls.iter().enumerate().map(|(n, text)| build_url(check_name(n), text.clone())).collect();
-        let vip_url = match (args.vip, args.urls.first()) {
+        let named_urls: cli::Result<Vec<_>> =
+            urls.iter().enumerate().map(|(n, text)| build_url(check_name(n), text.clone())).collect();
+        let vip_url = match (args.vip, urls.first()) {
             (Some(address), Some(first)) => {
                 let url_at_vip = probe::url_with_address(first, address).context("reading --url")?;
                 Some(build_url("vip".into(), url_at_vip)?)
             }
             _ => None,
         };
-        Ok(Self { urls: urls?, vip_url, expected_statuses: args.expect.clone() })
+        Ok(Self { urls: named_urls?, vip_url, expected_statuses: args.expect.clone() })
     }
 
-    pub(crate) fn run(&self, is_vip_local: bool, deadline: Instant) -> Vec<UrlResult> {
-        let urls: Vec<_> = self.urls.iter().chain(self.vip_url.iter().filter(|_| is_vip_local)).collect();
+    pub(crate) fn is_empty(&self) -> bool {
+        self.urls.is_empty()
+    }
+
+    pub(crate) fn run(&self, includes_vip: bool, deadline: Instant) -> Vec<UrlResult> {
+        let urls: Vec<_> = self.urls.iter().chain(self.vip_url.iter().filter(|_| includes_vip)).collect();
         let check_url = |url: &NamedUrl| {
             let reply = url.target.get(deadline);
             evaluate_reply(&url.name, &url.url_text, &reply, &self.expected_statuses, SystemTime::now())

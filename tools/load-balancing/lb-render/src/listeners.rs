@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use cidr::Family;
-use platform::{Host, Listener, Platform, Role};
+use platform::{Failover, Host, Listener, Platform, Role};
 use serde::Serialize;
 
 use crate::setup::{Server, SetupError};
@@ -19,6 +19,7 @@ pub(crate) struct ListenerSetup {
     binds: Vec<SocketAddr>,
     proxy_protocol: bool,
     health_check_port: Option<u16>,
+    has_http_check: bool,
     check_interval_s: usize,
     servers: Vec<Server>,
 }
@@ -34,11 +35,15 @@ impl ListenerSetup {
         };
         let servers =
             platform.with_role(Role::Worker).map(server_for).collect::<Result<Vec<_>, SetupError>>()?;
+        let is_traefik =
+            |known: &Listener| known.port == listener.port && ["http", "https"].contains(&&*known.name);
         Ok(Self {
             name: listener.name.clone(),
             binds: platform.network.vips.iter().map(|vip| SocketAddr::new(*vip, listener.port)).collect(),
             proxy_protocol: listener.proxy_protocol,
             health_check_port: listener.health_check_node_port,
+            has_http_check: platform.cluster.failover == Failover::Fast
+                && platform.addon_listeners().iter().any(is_traefik),
             check_interval_s: servers.len().div_ceil(MAX_CHECK_RATE).max(MIN_CHECK_INTERVAL_S),
             servers,
         })

@@ -80,7 +80,11 @@
 //!
 //! haproxy connects to each node port every 2 s, and less often beyond 400 workers. With
 //! `health_check_node_port` it requests `/healthz` there instead. A listener without a
-//! healthy worker does not move the virtual addresses.
+//! healthy worker does not move the virtual addresses. With `cluster.failover: fast`, the
+//! add-on traefik must also answer `OPTIONS *`.
+//!
+//! A balancer that reaches no API server keeps the addresses while a listener has a healthy
+//! worker, unless another balancer serves the API. The prediction `api-down` is for this case.
 //!
 //! # The advert interval
 //!
@@ -210,6 +214,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .predictions()
             .iter()
             .try_for_each(|prediction| out.emit(prediction))?;
+        if !setups[0].listeners.is_empty() {
+            out.emit(&failover::address_stays_without_api())?;
+        }
     }
     Ok(Answer::Yes)
 }

@@ -172,12 +172,14 @@ mod tests {
     #[test]
     fn listeners_leave_the_api_and_the_other_files_alone() {
         let document = edited_example(&[LISTENERS]);
-        for header in ["defaults", "frontend apiserver", "backend apiservers", "frontend health"] {
+        for header in ["defaults", "frontend apiserver", "backend apiservers"] {
             assert_eq!(section(&document, header), section(EXAMPLE_PLATFORM, header));
         }
         let other_files = |document: &str| {
             let mut files = render_files(document, &[]);
-            files.retain(|file| !file.path.ends_with("haproxy.cfg"));
+            files.retain(|file| {
+                !["haproxy.cfg", "vipcheck.service"].iter().any(|name| file.path.ends_with(name))
+            });
             files
         };
         assert_eq!(other_files(&document), other_files(EXAMPLE_PLATFORM));
@@ -282,6 +284,34 @@ mod tests {
                         .map(|prediction| (prediction.min_ms, prediction.max_ms))
                 };
                 assert_eq!(range_ms(&from_lint), range_ms(&from_document), "{case}");
+            }
+        }
+    }
+
+    #[test]
+    fn lint_knows_whether_listeners_outlast_the_api() {
+        for document in [edited_example(&[LISTENERS]), edited_example(&[LISTENERS, SCRIPT_MODE])] {
+            for (option, warnings, outage_ms) in [("--fallback-url", 0, Some(0)), ("--other", 2, None)] {
+                let mut files = render_files(&document, &[]);
+                files.retain(|file| {
+                    ["haproxy.cfg", "keepalived.conf", "vipcheck.service"]
+                        .iter()
+                        .any(|name| file.path.ends_with(name))
+                });
+                let edit = |file: FileRecord| {
+                    SourceFile::new(
+                        &(file.node.unwrap() + &file.path),
+                        &file.content.replace("--fallback-url", option),
+                    )
+                };
+                let files: Vec<_> = files.into_iter().map(edit).collect();
+                let findings = lint_files("lb-render", &files).unwrap();
+                assert_eq!(
+                    findings.iter().filter(|finding| finding.check == "check-needs-api").count(),
+                    warnings
+                );
+                let last = failover::lint::predict(&files).unwrap().pop().unwrap();
+                assert_eq!((&*last.case, last.unknown, last.max_ms), ("api-down", false, outage_ms));
             }
         }
     }

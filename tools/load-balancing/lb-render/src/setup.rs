@@ -126,7 +126,9 @@ pub(crate) struct BalancerSetup {
     dual: bool,
     families: Vec<FamilySetup>,
     servers: Vec<Server>,
-    listeners: Vec<ListenerSetup>,
+    pub(crate) listeners: Vec<ListenerSetup>,
+    /// The options with which ha-vipcheck keeps the address for the listeners, each after a space.
+    fallback_options: String,
     pub(crate) backlog: Backlog,
     /// The loopback address that haproxy listens on, in URL form.
     loopback: &'static str,
@@ -217,6 +219,7 @@ impl BalancerSetup {
             preempt: balancing.preempt,
             dual: families.len() > 1,
             loopback: if first_family.v6 { "[::1]" } else { "127.0.0.1" },
+            fallback_options: fallback_options(balancing, first_family, platform.balanced_port()),
             families,
             servers: servers(platform)?,
             listeners: listeners.collect::<Result<_, _>>()?,
@@ -248,6 +251,17 @@ impl BalancerSetup {
             detection,
         }
     }
+}
+
+fn fallback_options(balancing: &LoadBalancing, family: &FamilySetup, port: u16) -> String {
+    if balancing.listeners.is_empty() {
+        return String::new();
+    }
+    let peer_option = |peer: &IpAddr| format!(" --peer-url https://{}/readyz", SocketAddr::new(*peer, port));
+    let mut options = vec![format!(" --fallback-url http://127.0.0.1:{}/listeners", balancing.health_port)];
+    options.extend(family.peers.iter().map(peer_option));
+    options.extend((!family.peers.is_empty()).then(|| format!(" --vip {}", family.vip)));
+    options.concat()
 }
 
 /// Returns whether `os` is of the RHEL family, such as `rhel-9`, `rocky-9.4` or `AlmaLinux 9`.

@@ -80,6 +80,7 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
     }
     pair::lint(tool, &parsed_files.keepalived_configs, &mut findings);
     prediction::lint_dead_haproxy(tool, &parsed_files, &mut findings);
+    prediction::lint_api_down(tool, &parsed_files, &mut findings);
     let order = |finding: &Finding| files.iter().position(|file| Some(&file.name) == finding.file.as_ref());
     findings.sort_by_key(|finding| (order(finding), finding.line));
     for finding in &mut findings {

@@ -95,7 +95,7 @@ impl<'a> Proxy<'a> {
     }
 
     /// Returns the proxies whose ports lead to this proxy's servers. A `listen` section is its own frontend.
-    pub(super) fn frontends<'p>(&self, proxies: &'p [Self]) -> impl Iterator<Item = &'p Self> {
+    pub(in crate::lint) fn frontends<'p>(&self, proxies: &'p [Self]) -> impl Iterator<Item = &'p Self> {
         proxies.iter().filter(|other| {
             let is_routed = other.routes().any(|line| self.is_backend_named(line.word(1)));
             other.binds().next().is_some() && (is_routed || std::ptr::eq(other.section, self.section))

@@ -4,6 +4,7 @@
 //! The timers follow the manuals and sources of keepalived 2.2.7 and haproxy 2.6. Anything that the files do
 //! not determine is reported as unknown.
 
+mod api_down;
 mod dead_haproxy;
 mod election;
 mod node;
@@ -17,6 +18,7 @@ mod tests;
 use std::net::IpAddr;
 use std::path::Path;
 
+pub(super) use api_down::lint as lint_api_down;
 use conf::haproxy;
 pub(super) use dead_haproxy::lint as lint_dead_haproxy;
 use election::Outcome;
@@ -65,7 +67,13 @@ fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<P
             "their priorities are equal, and the source addresses, which then decide, are not in the files";
         return vec![router.unknown_prediction("none", None, None, explanation)];
     };
-    router.predictions(master, matching_haproxy_config(members[master].0, parsed_files))
+    let config = matching_haproxy_config(members[master].0, parsed_files);
+    let addresses: Vec<_> = virtual_addresses(members).collect();
+    let mut predictions = router.predictions(master, config);
+    if config.is_some_and(|config| servers::serves_applications(config, &addresses)) {
+        predictions.push(api_down::predict(&router, master));
+    }
+    predictions
 }
 
 fn virtual_addresses(members: &[RouterMember]) -> impl Iterator<Item = IpAddr> {
@@ -77,6 +85,9 @@ fn vrrp_nodes(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<VrrpN
     let node = |((file, instance), name): (&RouterMember, String)| {
         let host = HostInfo {
             ports: matching_haproxy_config(file, parsed_files).and_then(servers::listen_ports),
+            api_ports: matching_haproxy_config(file, parsed_files)
+                .map(servers::api_ports)
+                .unwrap_or_default(),
             addresses: virtual_addresses(members).chain(instance.source_address()).collect(),
         };
         VrrpNode::new(&name, instance, &host, parsed_files)

@@ -39,6 +39,7 @@ pub(super) struct Check {
     pub(super) weight: i32,
     pub(super) when_killed: DetectionTime,
     pub(super) when_hung: DetectionTime,
+    pub(super) when_api_down: ProbeResult,
 }
 
 /// The time that a check needs to report a failure to keepalived, in milliseconds.
@@ -136,7 +137,30 @@ fn evaluate_track(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles) ->
         },
     };
     let weight = if track.ignored_because.is_some() { 0 } else { track.weight };
-    Check { name, weight, when_killed, when_hung }
+    let when_api_down = result_without_api(track, host, parsed_files).unwrap_or_else(|| {
+        ProbeResult::Unknown(format!("the files do not show whether {name} needs an API server"))
+    });
+    Check { name, weight, when_killed, when_hung, when_api_down }
+}
+
+/// Returns the result of a check while no API server responds; `None` if it is unknown.
+fn result_without_api(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles) -> Option<ProbeResult> {
+    if track.ignored_because.is_some() {
+        return Some(ProbeResult::independent_of_api());
+    }
+    let definition = track.definition.filter(|_| !track.is_reversed)?;
+    match track.kind {
+        "track_script" => Some(evaluate_script(definition, host, parsed_files).when_api_down),
+        "track_process" => {
+            (base_name(definition.get("process")?.word(1)) == "haproxy").then(ProbeResult::independent_of_api)
+        }
+        "track_file" => {
+            let path = definition.get("file")?.word(1);
+            let watcher = parsed_files.units.iter().find_map(|file| watcher_command(file, path))?;
+            Some(Probe::from_command(&watcher.join(" "), host)?.when_api_down)
+        }
+        _ => None,
+    }
 }
 
 /// Returns the detection times of a `vrrp_script` for a killed and for a hung haproxy.
@@ -189,7 +213,7 @@ fn format_times(count: u32) -> String {
 
 /// Predicts the results of a `vrrp_script`'s command for a killed and for a hung haproxy.
 fn evaluate_script(definition: &Statement, host: &HostInfo, parsed_files: &ParsedFiles) -> Probe {
-    let unknown_probe = |explanation: String| Probe::same_for_both_faults(&ProbeResult::Unknown(explanation));
+    let unknown_probe = |explanation: String| Probe::same_for_all_faults(&ProbeResult::Unknown(explanation));
     let Some(statement) = definition.get("script") else { return unknown_probe("it has no `script`".into()) };
     if let Some(problem) = script::invocation_problem(statement) {
         return unknown_probe(format!("keepalived starts it without a shell, and {problem}"));
@@ -218,7 +242,7 @@ fn evaluate_script(definition: &Statement, host: &HostInfo, parsed_files: &Parse
         _ if is_shell(&args[0]) => shell::evaluate(&file.text, host),
         Some(problem) => {
             let reason = format!("{script_name} cannot be started, which counts as passed: {problem}");
-            Probe::same_for_both_faults(&ProbeResult::Passes(reason))
+            Probe::same_for_all_faults(&ProbeResult::Passes(reason))
         }
         None if names_shell => shell::evaluate(&file.text, host),
         None => unknown_probe(format!("{script_name} is not a shell script")),

@@ -1,4 +1,4 @@
-//! Predicts the result of a health-check command when haproxy is dead or hung.
+//! Predicts the result of a health-check command when haproxy is dead or hung, or has no API server.
 
 use std::net::IpAddr;
 
@@ -15,11 +15,13 @@ pub(super) enum ProbeResult {
     Unknown(String),
 }
 
-/// The results of a health-check command for a killed and for a hung haproxy.
+/// The results of a health-check command for a killed haproxy, a hung one, and one without API servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_field_names, reason = "the same names as in `Check`")]
 pub(super) struct Probe {
     pub(super) when_killed: ProbeResult,
     pub(super) when_hung: ProbeResult,
+    pub(super) when_api_down: ProbeResult,
 }
 
 /// The facts known about the host on which a check runs.
@@ -27,18 +29,30 @@ pub(super) struct Probe {
 pub(super) struct HostInfo {
     /// The ports on which haproxy listens, or `None` if its haproxy.cfg was not given.
     pub(super) ports: Option<Vec<u16>>,
+    /// The ports at which an API server responds, directly or through haproxy.
+    pub(super) api_ports: Vec<u16>,
     /// The host's own address and the virtual addresses.
     pub(super) addresses: Vec<IpAddr>,
+}
+
+impl ProbeResult {
+    pub(super) fn independent_of_api() -> Self {
+        Self::Passes("it needs no API server".into())
+    }
 }
 
 impl Probe {
     fn process_check() -> Self {
         let when_hung = ProbeResult::Passes("a hung haproxy is still a process".into());
-        Self { when_killed: ProbeResult::Fails(Some(0)), when_hung }
+        Self {
+            when_killed: ProbeResult::Fails(Some(0)),
+            when_hung,
+            when_api_down: ProbeResult::independent_of_api(),
+        }
     }
 
-    pub(super) fn same_for_both_faults(result: &ProbeResult) -> Self {
-        Self { when_killed: result.clone(), when_hung: result.clone() }
+    pub(super) fn same_for_all_faults(result: &ProbeResult) -> Self {
+        Self { when_killed: result.clone(), when_hung: result.clone(), when_api_down: result.clone() }
     }
 
     /// Evaluates a command. Returns `None` if it is not a recognized health check.
@@ -63,12 +77,12 @@ impl Probe {
         let if_about_haproxy = |probe: Self| {
             let unrelated_result =
                 ProbeResult::Passes(format!("`{}` does not check haproxy", command.trim()));
-            if has_argument("haproxy") { probe } else { Self::same_for_both_faults(&unrelated_result) }
+            if has_argument("haproxy") { probe } else { Self::same_for_all_faults(&unrelated_result) }
         };
         let sends_signal_0 = program_args.iter().any(|word| word == "-0") || has_argument("-s0");
         match base_name(program) {
             "killall" | "pkill" | "kill" if sends_signal_0 => Some(if_about_haproxy(Self::process_check())),
-            "true" => Some(Self::same_for_both_faults(&ProbeResult::Passes("`true` always succeeds".into()))),
+            "true" => Some(Self::same_for_all_faults(&ProbeResult::Passes("`true` always succeeds".into()))),
             "pidof" | "pgrep" => Some(if_about_haproxy(Self::process_check())),
             "systemctl" if has_argument("is-active") => Some(if_about_haproxy(Self::process_check())),
             "service" if has_argument("status") => Some(if_about_haproxy(Self::process_check())),
@@ -82,17 +96,31 @@ impl Probe {
             "ha-vipcheck" => {
                 let timeout_ms =
                     option_value(program_args, &["--timeout"], '\0').map_or(Some(800), parse_duration_ms);
+                let tolerates_api_down = has_argument("--fallback-url")
+                    || option_value(program_args, &["--api-down-is"], '\0') == Some("ok");
+                let unless_tolerated =
+                    |result| if tolerates_api_down { ProbeResult::independent_of_api() } else { result };
                 if let Some(target) = option_value(program_args, &["--url"], '\0') {
-                    return Some(host.probe_url(target, ProbeResult::Fails(timeout_ms)));
+                    let probe = host.probe_url(target, ProbeResult::Fails(timeout_ms));
+                    return Some(Self { when_api_down: unless_tolerated(probe.when_api_down), ..probe });
                 }
                 let track_file_only = ProbeResult::Passes("it checks the track file, not haproxy".into());
                 Some(match (has_argument("--haproxy-socket"), has_argument("--pidfile")) {
                     (true, _) => Self {
                         when_killed: ProbeResult::Fails(Some(0)),
                         when_hung: ProbeResult::Fails(timeout_ms),
+                        when_api_down: unless_tolerated(
+                            match option_value(program_args, &["--backend"], '\0') {
+                                None => ProbeResult::independent_of_api(),
+                                Some(name) if name.contains("api") => ProbeResult::Fails(Some(0)),
+                                Some(name) => {
+                                    ProbeResult::Unknown(format!("the backend {name} may be the API's"))
+                                }
+                            },
+                        ),
                     },
                     (false, true) => Self::process_check(),
-                    (false, false) => Self::same_for_both_faults(&track_file_only),
+                    (false, false) => Self::same_for_all_faults(&track_file_only),
                 })
             }
             "nc" | "ncat" if program_args.iter().any(|word| word.starts_with('-') && word.contains('z')) => {
@@ -117,7 +145,7 @@ impl HostInfo {
             Some((host, port)) if !port.ends_with(']') => (host, port),
             _ => (authority, if scheme == "https" { "443" } else { "80" }),
         };
-        let unknown_probe = |reason: String| Probe::same_for_both_faults(&ProbeResult::Unknown(reason));
+        let unknown_probe = |reason: String| Probe::same_for_all_faults(&ProbeResult::Unknown(reason));
         let Ok(port) = port.parse::<u16>() else {
             return unknown_probe(format!("the files do not show which host {url} is"));
         };
@@ -126,17 +154,28 @@ impl HostInfo {
             || address.is_some_and(|address| {
                 address.is_loopback() || address.is_unspecified() || self.addresses.contains(&address)
             });
-        match &self.ports {
+        let when_api_down = match (self.api_ports.contains(&port), scheme) {
+            // haproxy accepts a connection before it looks for a server.
+            (_, "tcp") if self.ports.as_ref().is_some_and(|ports| ports.contains(&port)) => {
+                ProbeResult::independent_of_api()
+            }
+            (true, _) => ProbeResult::Fails(Some(0)),
+            (false, _) => {
+                ProbeResult::Unknown(format!("the files do not show whether {url} needs an API server"))
+            }
+        };
+        let probe = match &self.ports {
             Some(ports) if !ports.contains(&port) && (is_local || address.is_some()) => {
                 let reason = format!("it checks port {port}, where haproxy does not listen");
-                Probe::same_for_both_faults(&ProbeResult::Passes(reason))
+                Probe::same_for_all_faults(&ProbeResult::Passes(reason))
             }
             _ if !is_local => unknown_probe(format!("the files do not show whether {host} is this balancer")),
             None => {
                 unknown_probe(format!("without its haproxy.cfg, it is unknown what listens on port {port}"))
             }
-            Some(_) => Probe { when_killed: ProbeResult::Fails(Some(0)), when_hung },
-        }
+            Some(_) => Probe { when_hung, ..Probe::process_check() },
+        };
+        Probe { when_api_down, ..probe }
     }
 }
 
@@ -180,7 +219,11 @@ mod tests {
     use super::*;
 
     fn evaluate(command: &str) -> Option<(ProbeResult, ProbeResult)> {
-        let host = HostInfo { ports: Some(vec![6443]), addresses: vec!["10.0.0.9".parse().unwrap()] };
+        let host = HostInfo {
+            ports: Some(vec![6443]),
+            api_ports: vec![6443],
+            addresses: vec!["10.0.0.9".parse().unwrap()],
+        };
         Probe::from_command(command, &host).map(|probe| (probe.when_killed, probe.when_hung))
     }
 

@@ -43,6 +43,36 @@ pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
     (!ports.is_empty()).then_some(ports)
 }
 
+/// Returns the address and port of each `bind` in front of a backend.
+fn frontend_endpoints<'a>(backend: &Proxy<'a>, proxies: &[Proxy<'a>]) -> Vec<(&'a str, &'a str)> {
+    let binds = backend.frontends(proxies).flat_map(Proxy::binds);
+    binds.flat_map(|line| line.word(1).split(',')).filter_map(|endpoint| endpoint.rsplit_once(':')).collect()
+}
+
+/// Returns the ports of the API servers, and those at which haproxy forwards to them.
+pub(super) fn api_ports(config: &Config) -> Vec<u16> {
+    let proxies = Proxy::all_in_config(config);
+    let mut endpoints = Vec::new();
+    for backend in api_backends(&proxies) {
+        endpoints.extend(frontend_endpoints(backend, &proxies));
+        endpoints.extend(backend.servers().filter_map(|server| server.word(2).rsplit_once(':')));
+    }
+    endpoints.into_iter().filter_map(|(_, port)| port.parse().ok()).collect()
+}
+
+/// Returns whether haproxy has API servers, and forwards a port of one of these addresses to other servers.
+pub(super) fn serves_applications(config: &Config, addresses: &[IpAddr]) -> bool {
+    let proxies = Proxy::all_in_config(config);
+    let api = api_backends(&proxies);
+    let is_api = |proxy: &Proxy| api.iter().any(|backend| std::ptr::eq(backend.section, proxy.section));
+    let others = proxies.iter().filter(|proxy| proxy.servers().next().is_some() && !is_api(proxy));
+    let is_served = |(host, _): (&str, &str)| {
+        let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+        address.is_none_or(|address| address.is_unspecified() || addresses.contains(&address))
+    };
+    !api.is_empty() && others.flat_map(|backend| frontend_endpoints(backend, &proxies)).any(is_served)
+}
+
 pub(super) fn api_server_addresses(config: &Config) -> Vec<IpAddr> {
     let proxies = Proxy::all_in_config(config);
     let servers = api_backends(&proxies).into_iter().flat_map(|proxy| proxy.servers().collect::<Vec<_>>());

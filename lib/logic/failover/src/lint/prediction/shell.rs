@@ -22,10 +22,7 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
     let analysis = script.analyze(&lines, has_errexit);
     if let Err(line) = &analysis {
         let reason = format!("the effect of `{line}` in the script is unclear");
-        script.probes.push(Probe {
-            when_killed: ProbeResult::Unknown(reason.clone()),
-            when_hung: ProbeResult::Unknown(reason),
-        });
+        script.probes.push(Probe::same_for_all_faults(&ProbeResult::Unknown(reason)));
     }
     let script_result = |select: fn(&Probe) -> &ProbeResult| {
         let deciding_result =
@@ -38,7 +35,11 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
     } else {
         script_result(|probe| &probe.when_killed)
     };
-    Probe { when_killed, when_hung: script_result(|probe| &probe.when_hung) }
+    Probe {
+        when_killed,
+        when_hung: script_result(|probe| &probe.when_hung),
+        when_api_down: script_result(|probe| &probe.when_api_down),
+    }
 }
 
 /// Returns whether a script can only end with status 0, and does nothing else that may move the address.
@@ -205,7 +206,11 @@ mod tests {
     use super::*;
 
     fn script_results(text: &str) -> (ProbeResult, ProbeResult) {
-        let host = HostInfo { ports: Some(vec![6443]), addresses: vec!["10.77.0.100".parse().unwrap()] };
+        let host = HostInfo {
+            ports: Some(vec![6443]),
+            api_ports: vec![6443],
+            addresses: vec!["10.77.0.100".parse().unwrap()],
+        };
         let probe = evaluate(text, &host);
         (probe.when_killed, probe.when_hung)
     }
