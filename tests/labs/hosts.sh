@@ -208,6 +208,8 @@ host_run() {
   host_cgroups "$name"
   # systemd-nspawn exits with 133 when the container reboots.
   while [ "$status" = 133 ]; do
+    # A booting machine has no cgroups. A kubelet that finds those of old containers retries for a minute.
+    for root in $(cgroup_roots); do find "$root/$LAB/$name" -mindepth 1 -depth -type d -exec rmdir {} + 2>/dev/null || true; done
     host_network "$name"
     status=0
     SYSTEMD_NSPAWN_API_VFS_WRITABLE=network systemd-nspawn --quiet --register=no --keep-unit --directory="$STATE/disks/$name/root" \
@@ -215,8 +217,6 @@ host_run() {
       --kill-signal=SIGRTMIN+3 --resolv-conf=off --timezone=off --bind="$STATE/disks/$name/containerd:/var/lib/containerd" \
       --bind-ro="$KUBERNETES:/opt/kubernetes" --bind-ro="$BAREPLANE_BIN:/opt/bareplane" "${binds[@]}" --boot || status=$?
     ip netns del "$LAB-$name" 2>/dev/null || true
-    # A booting machine has no cgroups. A kubelet that finds those of old containers retries for a minute.
-    for root in $(cgroup_roots); do find "$root/$LAB/$name" -mindepth 1 -depth -type d -exec rmdir {} + 2>/dev/null || true; done
   done
 }
 
@@ -323,9 +323,31 @@ host_off() {
   wait_for 30 host_stopped "$1" || host_kill "$1"
 }
 
-# Simulates a power cut.
+# set_port NAME SETTING…: configures the host's port of the switch.
+set_port() {
+  is_host "$1"
+  ip -n "$LAB-sw" link set "p$(host_index "$1")" "${@:2}"
+}
+
+# set_frozen NAME 1|0: stops or resumes all processes of the host.
+set_frozen() {
+  local states=(THAWED FROZEN)
+  if [ -d /sys/fs/cgroup/freezer ]; then
+    echo "${states[$2]}" >"/sys/fs/cgroup/freezer/$LAB/$1/freezer.state"
+  else
+    echo "$2" >"/sys/fs/cgroup/$LAB/$1/cgroup.freeze"
+  fi
+}
+
+# Simulates a kernel that hangs, or a paused virtual machine: the link stays up, and nothing answers.
+host_freeze() { set_port "$1" nomaster && set_frozen "$1" 1; }
+host_thaw() { set_port "$1" master br0 && set_frozen "$1" 0; }
+
+# Simulates a power cut. The link goes first, or the kernel would close the connections of the dying processes.
 host_kill() {
   local pid
+  (set_port "$1" down) 2>/dev/null || true
+  set_frozen "$1" 0 2>/dev/null || true
   [ ! -e "$STATE/$1/supervisor" ] || kill -KILL "$(cat "$STATE/$1/supervisor")" 2>/dev/null || true
   for pid in $(ip netns pids "$LAB-$1" 2>/dev/null); do kill -KILL "$pid" 2>/dev/null || true; done
   rm -f "$STATE/$1/supervisor"
