@@ -32,8 +32,8 @@ echo '{"host":"w1","key":"bareplane.checks","value":"[]"}' | expect 1 zbx-send -
 proved "every host's agent and checks reach Zabbix, and so does the BMC; values without the key are refused"
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
-# status_has FILTER. Two warnings are about this machine, whose disk may be nearly full, and whose load delays etcd.
-status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
+# status_has FILTER. It ignores notes, and two warnings about this machine: a nearly full disk, and load that delays etcd.
+status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
 expect 0 sh -c "$(jq -r 'select(.check == "backup").fix[1:-1]' "$OUT")"

@@ -27,6 +27,7 @@ mod login;
 mod objects;
 mod oidc;
 mod plugin;
+mod resources;
 mod scheduling;
 mod transport;
 mod watch;
@@ -41,6 +42,7 @@ pub use objects::{
     OwnerReference, Pod, PodSpec, PodStatus, PodTemplate, ReplicaSet, Service, ServiceSpec, Taint, Version,
     Volume,
 };
+pub use resources::{ResourceRequirements, Resources};
 pub use scheduling::{
     Affinity, ClaimSource, DisruptionBudget, NodeAffinity, PersistentVolume, PersistentVolumeSpec,
     Requirement, Toleration, label_query,

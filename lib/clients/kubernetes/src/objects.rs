@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
+use crate::resources::{ResourceRequirements, Resources};
 use crate::scheduling::{Affinity, ClaimSource, Requirement, Toleration};
 
 /// Deserializes null as the type's default value.
@@ -116,6 +117,9 @@ pub struct NodeStatus {
     pub addresses: Vec<NodeAddress>,
     /// The versions of the node's software.
     pub node_info: NodeInfo,
+    /// The resources that pods may request.
+    #[serde(deserialize_with = "null_as_default", skip_serializing)]
+    pub allocatable: Resources,
 }
 
 /// A status condition of an object.
@@ -226,6 +230,9 @@ pub struct PodSpec {
     pub tolerations: Vec<Toleration>,
     /// The time between SIGTERM and SIGKILL.
     pub termination_grace_period_seconds: Option<i64>,
+    /// The requests of the pod as a whole.
+    #[serde(deserialize_with = "null_as_default")]
+    pub resources: ResourceRequirements,
 }
 
 /// A container in a pod spec.
@@ -236,6 +243,12 @@ pub struct Container {
     pub name: String,
     /// The image reference as written in the spec.
     pub image: String,
+    /// The container's requests.
+    #[serde(deserialize_with = "null_as_default")]
+    pub resources: ResourceRequirements,
+    /// Set for an init container that is a sidecar.
+    #[serde(rename = "restartPolicy")]
+    pub restart_policy: Option<String>,
 }
 
 /// A volume in a pod spec. Only `emptyDir` and claims are read.
@@ -454,6 +467,12 @@ pub struct Endpoint {
     /// The endpoint's readiness.
     #[serde(deserialize_with = "null_as_default")]
     pub conditions: EndpointConditions,
+    /// The node of the endpoint's pod.
+    #[serde(rename = "nodeName")]
+    pub node_name: Option<String>,
+    /// The namespace, name and UID of that pod.
+    #[serde(rename = "targetRef")]
+    pub target_ref: Option<ObjectMeta>,
 }
 
 /// The readiness of an endpoint.

@@ -145,6 +145,31 @@ pub struct ClaimSource {
 pub struct PersistentVolume {
     /// The claim and the nodes.
     pub spec: PersistentVolumeSpec,
+    status: PersistentVolumeStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct PersistentVolumeStatus {
+    phase: String,
+}
+
+impl PersistentVolume {
+    /// Returns the volume's claim if its affinity names this node and no other. A zone's volume outlives its nodes.
+    pub fn local_claim(&self, node: &Node) -> Option<&ObjectMeta> {
+        let names = [Some(&node.metadata.name), node.metadata.labels.get("kubernetes.io/hostname")];
+        let names_node = |required: &Requirement| {
+            required.operator == "In" && required.values.iter().all(|value| names.contains(&Some(value)))
+        };
+        let affinity = &self.spec.node_affinity;
+        let mut terms = affinity.required.as_ref()?.node_selector_terms.iter();
+        let is_local =
+            terms.all(|term| term.match_expressions.iter().chain(&term.match_fields).any(names_node));
+        self.spec
+            .claim_ref
+            .as_ref()
+            .filter(|_| is_local && affinity.allows(node) && self.status.phase == "Bound")
+    }
 }
 
 /// The claim and the nodes of a persistent volume.

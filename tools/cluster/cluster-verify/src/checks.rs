@@ -53,7 +53,7 @@ pub(crate) fn findings(
             CheckGroup::Coredns => coredns::check(platform, snapshot),
             CheckGroup::Calico => calico::check(platform, snapshot),
             CheckGroup::Time => time::check(nodes, snapshot, max_skew),
-            CheckGroup::Traffic => Vec::new(),
+            CheckGroup::Traffic | CheckGroup::Redundancy => Vec::new(),
         });
     }
     findings

@@ -53,6 +53,10 @@
 //!   tunnels are not compared
 //! - time: the clocks of API servers and nodes agree with this machine's
 //! - traffic: only with `--checks`; cluster-up(1) and the flows that roll end with it
+//! - redundancy: only with `--checks`; warns of each single point of failure: too few
+//!   hosts with a role, all pods of a workload on one node, half or more of the three or
+//!   more pods of a `StatefulSet` or of Kafka on one node, a local volume, or a node whose
+//!   pods fit nowhere else by their CPU and memory requests, node selectors and tolerations
 //!
 //! # Traffic
 //!
@@ -99,6 +103,7 @@
 mod checks;
 mod external;
 mod objects;
+mod redundancy;
 mod snapshot;
 mod traffic;
 
@@ -138,7 +143,7 @@ struct RunArgs {
     /// Check the saved output of `kubectl get … -o json` instead of a live cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["kubeconfig", "context", "vip", "etcd"])]
     objects: Option<Input>,
-    /// Run only these checks [default: all but traffic]
+    /// Run only these checks [default: all but traffic and redundancy]
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     checks: Vec<CheckGroup>,
     /// Skip these checks [default without --checks: the document's `cluster.skip_checks`]
@@ -177,6 +182,7 @@ enum CheckGroup {
     Calico,
     Time,
     Traffic,
+    Redundancy,
 }
 
 fn main() -> ExitCode {
@@ -219,6 +225,8 @@ impl RunArgs {
         if self.checks.iter().any(|group| !is_available(group)) {
             let reason = if self.checks.contains(&CheckGroup::Traffic) {
                 "traffic needs a live cluster"
+            } else if self.checks.contains(&CheckGroup::Redundancy) {
+                "redundancy needs a live cluster"
             } else {
                 "vip, api, etcd and time need a live cluster"
             };
@@ -227,7 +235,8 @@ impl RunArgs {
             );
         }
         let is_selected = |group: &CheckGroup| {
-            self.checks.is_empty() && *group != CheckGroup::Traffic || self.checks.contains(group)
+            self.checks.is_empty() && !matches!(group, CheckGroup::Traffic | CheckGroup::Redundancy)
+                || self.checks.contains(group)
         };
         let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
         let documented =
@@ -250,6 +259,9 @@ impl RunArgs {
         let (snapshot, client) =
             Snapshot::fetch(&self.cluster.config()?, platform, groups, Instant::now() + *self.timeout)?;
         let mut findings = check(snapshot);
+        if groups.contains(&CheckGroup::Redundancy) {
+            findings.extend(redundancy::check(&client, platform, Instant::now() + *self.timeout)?);
+        }
         if groups.contains(&CheckGroup::Traffic) {
             let is_skipped = |finding: &Finding| match finding.check.as_str() {
                 "dns-traffic" => self.skip.contains(&CheckGroup::Coredns),

@@ -59,6 +59,9 @@
 //! - `rollouts`: deployments, stateful sets and daemon sets have their pods, the last run of each cron job has
 //!   succeeded, and Argo CD's applications are healthy.
 //!
+//! Last come notes on single points of failure, from the check redundancy of cluster-verify(1). As records they are
+//! findings with the severity `info`. They affect neither an area's status nor the exit status, and Zabbix gets none.
+//!
 //! `--format html` prints a page, and `prometheus` the gauge `bareplane_area_status` for a textfile collector.
 //! `zabbix` prints values for zbx-send(1), for a Zabbix host that has the cluster's name and the template
 //! `Bareplane checks`.

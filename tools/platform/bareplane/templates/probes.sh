@@ -93,6 +93,7 @@ main() {
     probe etcd with_document etcd-check check --ca $PKI/etcd/ca.crt --cert $PKI/apiserver-etcd-client.crt \
       --key $PKI/apiserver-etcd-client.key --timeout "$CHECK_TIMEOUT"
     probe nodes with_document cluster-verify run --checks "$NODE_CHECKS" --timeout "$CHECK_TIMEOUT"
+    probe redundancy with_document cluster-verify run --checks redundancy --timeout "$CHECK_TIMEOUT"
     probe workloads workloads
     probe applications applications
   fi

@@ -6,6 +6,7 @@
 mod causes;
 mod cluster;
 mod probes;
+mod redundancy;
 mod render;
 mod report;
 mod services;

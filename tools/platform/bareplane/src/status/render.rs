@@ -35,7 +35,7 @@ pub(super) fn print(cluster: &str, reports: &[Report], format: Format, out: &mut
                     summary,
                 })?;
             }
-            worst_first(reports).into_iter().try_for_each(|finding| out.emit(finding))
+            worst_first(reports).into_iter().chain(notes(reports)).try_for_each(|finding| out.emit(finding))
         }
         Format::Html => out.write(&page(cluster, reports)?),
         Format::Prometheus => out.write(metrics(cluster, reports).as_bytes()),
@@ -55,6 +55,10 @@ fn worst_first<'a>(reports: impl IntoIterator<Item = &'a Report>) -> Vec<&'a Fin
     let mut findings: Vec<_> = reports.into_iter().flat_map(|report| &report.findings).collect();
     findings.sort_by_key(|finding| (rank(finding.status), Reverse(finding.severity)));
     findings
+}
+
+fn notes(reports: &[Report]) -> impl Iterator<Item = &Finding> {
+    reports.iter().flat_map(|report| &report.notes)
 }
 
 /// Splits a finding's fix into its advice and the command at its end.
@@ -79,14 +83,12 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
         )
     };
     let mut text: String = reports.iter().map(area_line).collect();
-    for finding in worst_first(reports) {
+    let findings = worst_first(reports).into_iter().map(|finding| (label(finding.status), finding));
+    for (label, finding) in findings.chain(notes(reports).map(|note| ("note", note))) {
         let (advice, command) = advice_and_command(finding);
         text += "\n";
-        text += &cli::wrap_text(
-            &format!("{} ", label(finding.status)),
-            &format!("{}: {}", finding.target, finding.check),
-            columns,
-        );
+        text +=
+            &cli::wrap_text(&format!("{label} "), &format!("{}: {}", finding.target, finding.check), columns);
         text += &cli::wrap_text("    ", &description(finding), columns);
         if !advice.is_empty() {
             text += &cli::wrap_text("    fix:  ", advice, columns);
@@ -102,7 +104,7 @@ fn page(cluster: &str, reports: &[Report]) -> Result<Vec<u8>> {
     for report in reports {
         let prefix = if report.status() == Status::NotApplicable { "Not checked: " } else { "" };
         records.push(json!({"record": "page-part", "title": report.area, "status": report.status(), "text": format!("{prefix}{}", summary(report))}));
-        records.extend(worst_first([report]).into_iter().map(|finding| {
+        records.extend(worst_first([report]).into_iter().chain(&report.notes).map(|finding| {
             let (advice, command) = advice_and_command(finding);
             let advice = Some(advice).filter(|advice| !advice.is_empty());
             json!({"status": finding.status, "target": finding.target, "check": finding.check, "why": description(finding), "fix": advice, "next": command})

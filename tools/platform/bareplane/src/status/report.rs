@@ -15,6 +15,8 @@ pub(super) struct Report {
     pub(super) summary: String,
     /// The findings that did not pass. The `fix` of each ends with a command in backquotes.
     pub(super) findings: Vec<Finding>,
+    /// Findings of the same form that affect no status, and raise no alarm.
+    pub(super) notes: Vec<Finding>,
     is_applicable: bool,
 }
 
@@ -26,7 +28,7 @@ pub(super) fn rank(status: Status) -> usize {
 
 impl Report {
     pub(super) fn new(area: &'static str) -> Self {
-        Self { area, summary: String::new(), findings: Vec::new(), is_applicable: true }
+        Self { area, summary: String::new(), findings: Vec::new(), notes: Vec::new(), is_applicable: true }
     }
 
     /// Returns the report of an area that the document does not have.

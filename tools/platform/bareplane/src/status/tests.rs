@@ -141,3 +141,26 @@ fn pods_of_a_dead_host_are_no_fault_of_the_pod_network() {
         [("w1", "pods\tunreachable cp1\npods\texit 0\n"), ("w2", "pods\tunreachable w1\npods\texit 0\n")];
     assert_eq!(problems(&judge("nodes", &outputs, Vec::new())), ["pod-network w2", "nodes-not-checked lab"]);
 }
+
+#[test]
+fn a_single_point_of_failure_is_a_note_with_a_command() {
+    let (check, target) = ("replicas-on-one-node".into(), "shop/deployment/basket".into());
+    let finding =
+        serde_json::json!(records::Finding { check, target, status: Status::Warn, ..Default::default() });
+    let output =
+        format!("workloads\texit 0\napplications\texit 0\nredundancy\t{finding}\nredundancy\texit 0\n");
+    let report = judge("rollouts", &[("cp1", &output)], Vec::new());
+    assert_eq!(report.status(), Status::Pass);
+    let text = render::text(&[report], 80);
+    assert!(
+        text.contains("\nnote shop/") && text.contains("-n shop rollout restart deployment/basket"),
+        "{text}"
+    );
+}
+
+#[test]
+fn hosts_with_an_older_cluster_verify_keep_their_status() {
+    let output = "workloads\texit 0\napplications\texit 0\nredundancy\tinvalid value\nredundancy\texit 2\n";
+    let report = judge("rollouts", &[("cp1", output)], Vec::new());
+    assert_eq!((report.status(), &*report.notes[0].check), (Status::Pass, "redundancy-not-checked"));
+}

@@ -15,6 +15,7 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
     else {
         return report;
     };
+    report.notes = super::redundancy::notes(survey);
     // Most clusters have no Argo CD.
     let is_complete = |probe: &Probe| {
         probe.status == Some(0)
