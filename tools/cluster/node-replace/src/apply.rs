@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Out, StepReporter};
 use etcd::Code;
 use fault::{Fault, FaultKind};
-use kubernetes::Node;
+use kubernetes::{Node, ObjectMeta};
 use maintenance::drain::{self, Removal, Round};
 use maintenance::{Refusal, quorum};
 use process::StopSignal;
@@ -13,12 +13,15 @@ use records::{Action, Change};
 
 use crate::cluster::{ClusterClient, ClusterState};
 use crate::journal::{Journal, JournalStore, Member, State, Step};
-use crate::{ReplaceArgs, guard, next_steps};
+use crate::{ReplaceArgs, guard, next_steps, volumes};
 
 /// Delay between two polls of the pods or the node.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time limit for a single request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time limit for Kubernetes to start detaching the volumes of a dead node.
+const DETACH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Prints the changes that remain to be made.
 pub(crate) fn plan(
@@ -63,7 +66,18 @@ pub(crate) fn plan(
     if let Some(member) = remaining_member(&state, &journal) {
         emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
     }
-    if journal_node(&state, &journal).is_some() {
+    if let Some(node) = journal_node(&state, &journal) {
+        for claim in local_claims(options, client, node)? {
+            let target = volumes::claim_target(&claim);
+            if options.delete_local_volumes {
+                emit_change(target, Action::Delete)?;
+            } else {
+                cli::warn_with_hint(
+                    format!("the pod of {target} will wait for {node_name}, which has its data"),
+                    "--delete-local-volumes lets it start elsewhere, without that data",
+                );
+            }
+        }
         emit_change(format!("node/{node_name}"), Action::Delete)?;
     }
     if is_unfinished && !has_changes {
@@ -199,6 +213,10 @@ pub(crate) fn undo(
     if journal.uid.is_some() && node.is_none() {
         return report_refusal(&cannot_undo(&journal.node), "undo", &mut steps);
     }
+    if let Some(node) = &node {
+        volumes::set_out_of_service(&client.api, node, false, deadline)
+            .context("removing the node's taint")?;
+    }
     if journal.cordoned && node.is_some_and(|node| node.spec.unschedulable) {
         set_schedulable(client, &journal, true, deadline)?;
         steps.out.emit(&change_record(format!("node/{}", journal.node), Action::Update))?;
@@ -318,6 +336,17 @@ fn set_schedulable(
 ) -> cli::Result<()> {
     drain::set_schedulable(&client.api, &journal.node, journal.uid.as_deref(), is_schedulable, deadline)
         .context(format!("changing node {}", journal.node))
+}
+
+/// Lists the node's local claims. The permission for that is needed only to delete them.
+fn local_claims(options: &ReplaceArgs, client: &ClusterClient, node: &Node) -> cli::Result<Vec<ObjectMeta>> {
+    match volumes::local_claims(&client.api, node, Instant::now() + REQUEST_TIMEOUT) {
+        Err(error) if !options.delete_local_volumes => {
+            cli::warn(format!("local volumes were not checked: {error}"));
+            Ok(Vec::new())
+        }
+        claims => claims.context("listing the volumes"),
+    }
 }
 
 fn change_record(target: String, action: Action) -> Change {
@@ -445,8 +474,51 @@ impl StepRunner<'_> {
         }
     }
 
+    /// The taint has an effect only while the node exists.
+    fn detach_volumes(&mut self, node: &Node) -> cli::Result<()> {
+        let (api, name) = (&self.client.api, &node.metadata.name);
+        let context = format!("detaching the volumes of {name}");
+        if !volumes::has_attachments(api, name, self.request_deadline()).context(&context)? {
+            return Ok(());
+        }
+        volumes::set_out_of_service(api, node, true, self.request_deadline()).context(&context)?;
+        let started_at = Instant::now();
+        while volumes::has_attachments(api, name, self.request_deadline()).context(&context)? {
+            if started_at.elapsed() > DETACH_TIMEOUT {
+                return Err(Error::unavailable(context, "some are still attached"));
+            }
+            self.wait()?;
+        }
+        Ok(())
+    }
+
+    fn release_volumes(&mut self, node: &Node) -> cli::Result<()> {
+        if self.options.force && node.is_unreachable() {
+            match self.detach_volumes(node) {
+                Err(error) if !self.stop_signal.is_requested() => {
+                    cli::warn_with_hint(error.to_string(), "see `kubectl get volumeattachments`");
+                }
+                result => result?,
+            }
+        }
+        for claim in local_claims(self.options, self.client, node)? {
+            let target = volumes::claim_target(&claim);
+            if !self.options.delete_local_volumes {
+                self.steps.out.emit(&volumes::next_step(&claim, &node.metadata.name))?;
+            } else if volumes::delete_claim(&self.client.api, &claim, self.request_deadline())
+                .context(format!("deleting {target}"))?
+            {
+                self.emit_change(target, Action::Delete)?;
+            }
+        }
+        Ok(())
+    }
+
     fn delete_node(&mut self, journal: &Journal) -> StepResult {
         let Some(uid) = &journal.uid else { return Ok(Ok(())) };
+        if let Some(node) = fetch_journal_node(self.client, journal, self.request_deadline())? {
+            self.release_volumes(&node)?;
+        }
         match self.client.api.delete(&Node::path(&journal.node), uid, None, self.request_deadline()) {
             Ok(()) => self.emit_change(format!("node/{}", journal.node), Action::Delete)?,
             Err(error) if error.is_not_found() => {}

@@ -42,7 +42,19 @@
 //!   waits until they are gone. Pods of daemon sets and static pods stay. With
 //!   `--force`, pods of a node that does not answer are deleted
 //! - etcd-member: removes the node's member from etcd
-//! - node: deletes the node, but never a new one with the same name
+//! - node: releases its volumes, and deletes the node, but never a new one with the
+//!   same name
+//!
+//! # Volumes
+//!
+//! With `--force`, a node that does not answer and has network volumes gets the taint
+//! `node.kubernetes.io/out-of-service`. Kubernetes then detaches them at once, instead
+//! of after six minutes.
+//!
+//! The pod of a local volume waits for a node of the same name. Each such claim is
+//! printed as a next step. `--delete-local-volumes` deletes them, and with them their
+//! data: a `StatefulSet` gets a new, empty volume, and any other claim must be applied
+//! again.
 //!
 //! # Files
 //!
@@ -82,6 +94,7 @@ mod cluster;
 mod guard;
 mod journal;
 mod next_steps;
+mod volumes;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -139,6 +152,9 @@ struct ReplaceArgs {
     /// Also delete pods that nothing recreates, and those of a node that does not answer
     #[arg(long)]
     force: bool,
+    /// Delete the claims of the node's local volumes, so that their pods start elsewhere without their data
+    #[arg(long)]
+    delete_local_volumes: bool,
     /// Start again even if this node was replaced before
     #[arg(long, visible_alias = "again")]
     start_over: bool,
