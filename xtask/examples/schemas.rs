@@ -61,6 +61,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<load_balancing_records::Drill>("drill"),
         named_schema::<load_balancing_records::DrillFailedRequest>("drill-failed-request"),
         named_schema::<load_balancing_records::DrillObservation>("drill-observation"),
+        named_schema::<load_balancing_records::DrillHost>("drill-host"),
         named_schema::<load_balancing_records::DrillPlan>("drill-plan"),
         named_schema::<load_balancing_records::DrillRequest>("drill-request"),
         named_schema::<load_balancing_records::DrillRun>("drill-run"),

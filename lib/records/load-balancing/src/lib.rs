@@ -7,6 +7,7 @@
 mod balancer;
 mod check;
 mod drill;
+mod host_drill;
 mod prediction;
 mod vrrp;
 
@@ -16,6 +17,7 @@ pub use drill::{
     Drill, DrillFailedRequest, DrillObservation, DrillPlan, DrillRequest, DrillRun, LongLivedConnections,
     ObservingClient, PredictedMs, Spread,
 };
+pub use host_drill::{DrillHost, HostDrillClient};
 pub use prediction::{FailoverOutcome, PartialOutage, Prediction};
 pub use vrrp::{
     CheckFile, Vip, VipHolder, VipVerdict, VrrpEntry, VrrpEvent, VrrpScope, VrrpState, VrrpStates,

@@ -15,6 +15,8 @@
 //! `observe` breaks nothing. It runs a command of yours, such as an upgrade, and
 //! counts the requests to the Kubernetes API and to applications that fail meanwhile.
 //!
+//! `hosts` cuts off each host of a platform in turn, and prints what that costs.
+//!
 //! To see what a scenario would do:
 //!
 //! ```console
@@ -38,6 +40,38 @@
 //! $ ha-drill observe --kubeconfig admin.conf -- cluster-up platform.yaml
 //! $ ha-drill observe --kubeconfig admin.conf --url https://shop.example/health --duration 10m
 //! ```
+//!
+//! To prove that any one host may die:
+//!
+//! ```sh
+//! $ ha-drill hosts --plan --kubeconfig admin.conf --url https://shop.example/ platform.yaml
+//! $ ha-drill hosts --format text --kubeconfig admin.conf --url https://shop.example/ platform.yaml
+//! ```
+//!
+//! # Hosts
+//!
+//! A turn starts when all nodes and pods are ready, each `--url` responds, no flow is
+//! changing the cluster, and `bareplane status` finds no failure of hosts, balancers,
+//! etcd or nodes. The hosts are reached by ssh-fan(1), as the document says.
+//!
+//! A turn is refused if its host is this machine, the only one with a role, or needed
+//! for a quorum; or if it has all replicas of a workload. A workload with one replica
+//! counts only if it has a volume or is behind an Ingress; the others are notes, and
+//! pause until their pods are replaced. The drill goes on with the next host.
+//!
+//! The cut drops all frames on the interface with the host's address. It needs nftables
+//! 1.0.1 and Linux 5.16. The host's kernel ends it, also if this machine dies; nothing
+//! ends it earlier but `nft delete table netdev bareplane_drill` on the host's console.
+//! For another fault, such as a power cut by the BMC, give `--inject` and `--heal`.
+//! These depend on this machine.
+//!
+//! Each URL and the API get five new connections a second, without retries, until all is
+//! ready again. The API's client reads an object, which needs the quorum of etcd. The
+//! times until the host has left all Services and its pods have replacements are polled
+//! every second.
+//!
+//! Kubernetes moves no pod back. If a turn leaves all pods of a Deployment on one node,
+//! one of them is evicted, within its disruption budget.
 //!
 //! # Observing
 //!
@@ -144,6 +178,11 @@
 //! `plan`: 0 exactly one node holds the address, so that `run` can start; 1
 //! otherwise.
 //!
+//! `hosts`: 0 all turns passed, or can start; 1 one was `refused`, had too many failed
+//! requests or another node that was not ready (`objective`), or ended the drill
+//! (`not-injected`, `not-healed`, `interrupted`); 2 invalid arguments, document or
+//! kubeconfig; 3 not healthy before a turn.
+//!
 //! `observe`: that of the command, unless it is 0. Otherwise 0 no request failed; 1
 //! a request failed (`failed-requests`), ended by a signal (`interrupted`), or a
 //! `ConfigMap` is left (`not-cleaned`). Before the command starts: 2 invalid
@@ -152,11 +191,13 @@
 // `options` builds a `Drill` from the arguments and the lab file. Each run (`run`) waits until the service is
 // healthy (`health`), starts the clients and a `HolderWatcher`, injects the scenario's fault and repairs it.
 // `measure` computes the outage from the clients' samples. `guard` repairs the fault if this process dies.
-// `observe` is a subcommand with clients of its own.
+// `observe` and `hosts` are subcommands with clients of their own.
 mod argv;
 mod guard;
 mod health;
 mod holder;
+#[cfg(not(minimal_build))]
+mod hosts;
 mod lab;
 mod measure;
 #[cfg(not(minimal_build))]
@@ -194,8 +235,12 @@ enum Command {
     /// Run a command, and count the requests to the Kubernetes API that fail meanwhile
     #[cfg(not(minimal_build))]
     Observe(observe::Options),
+    /// Cut off each host of a platform in turn, and count the requests that fail
+    #[cfg(not(minimal_build))]
+    Hosts(Box<hosts::Options>),
     /// Not in the demo's minimal build
     #[cfg(minimal_build)]
+    #[command(alias = "hosts")]
     Observe {
         #[arg(allow_hyphen_values = true)]
         ignored: Vec<String>,
@@ -218,6 +263,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         #[cfg(not(minimal_build))]
         Command::Observe(options) => observe::run(options, out),
+        #[cfg(not(minimal_build))]
+        Command::Hosts(options) => hosts::run(options, out),
         #[cfg(minimal_build)]
         Command::Observe { .. } => {
             Err(fault::FailureReason::not_in_minimal_build("Kubernetes")).context("observing")

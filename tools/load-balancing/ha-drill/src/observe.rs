@@ -1,6 +1,6 @@
 //! The `observe` subcommand: runs a command, or waits, while clients use the Kubernetes API and applications.
 
-mod application;
+pub(crate) mod application;
 mod connection;
 mod register;
 mod retry_after;
@@ -10,7 +10,6 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::io::ErrorKind;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -24,7 +23,7 @@ use nix::unistd::Pid;
 use process::StopSignal;
 
 use crate::measure::duration_ms;
-use application::Application;
+use application::{Application, UrlArgs};
 use connection::{Connection, Reuse};
 use register::Register;
 use retry_after::RetryAfter;
@@ -45,15 +44,8 @@ pub(crate) struct Options {
     /// The namespace of the objects that the clients write
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = parse_namespace)]
     namespace: String,
-    /// Also request this URL of an application; may be repeated
-    #[arg(long = "url", value_name = "URL")]
-    urls: Vec<String>,
-    /// Trust the CA certificates in FILE (PEM) for --url
-    #[arg(long, visible_alias = "ca-file", value_name = "FILE", requires = "urls")]
-    cacert: Option<PathBuf>,
-    /// Do not verify the certificates of --url
-    #[arg(long, conflicts_with = "cacert", requires = "urls")]
-    insecure: bool,
+    #[command(flatten)]
+    applications: UrlArgs,
     /// Requests per second of each client
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=50))]
     rate: u32,
@@ -169,7 +161,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
             retry_after: RetryAfter::new(reuse == Reuse::Always),
         });
     }
-    let applications = Application::prepare_all(options)?;
+    let applications = Application::prepare_all(&options.applications, *options.deadline)?;
     let stop = StopSignal::on_signals().unavailable("watching for signals")?;
     let prepared = observers.iter_mut().try_for_each(|observer| observer.prepare(*options.deadline));
     if prepared.is_err() || stop.is_requested() {
@@ -240,7 +232,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
     Ok(answer)
 }
 
-fn join_all<T>(threads: Vec<thread::ScopedJoinHandle<'_, T>>) -> Vec<T> {
+pub(crate) fn join_all<T>(threads: Vec<thread::ScopedJoinHandle<'_, T>>) -> Vec<T> {
     let results = threads.into_iter().map(thread::ScopedJoinHandle::join);
     results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
 }

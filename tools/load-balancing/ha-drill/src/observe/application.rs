@@ -1,5 +1,6 @@
 //! A client of an application: one GET on a new connection for each request.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,21 +12,34 @@ use super::Options;
 use super::register::{Failure, Operation, Success};
 use super::tally::{Clock, Tally};
 
-pub(super) struct Application {
-    url: String,
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct UrlArgs {
+    /// Also request this URL of an application; may be repeated
+    #[arg(long = "url", value_name = "URL")]
+    urls: Vec<String>,
+    /// Trust the CA certificates in FILE (PEM) for --url
+    #[arg(long, visible_alias = "ca-file", value_name = "FILE", requires = "urls")]
+    cacert: Option<PathBuf>,
+    /// Do not verify the certificates of --url
+    #[arg(long, conflicts_with = "cacert", requires = "urls")]
+    insecure: bool,
+}
+
+pub(crate) struct Application {
+    pub(crate) url: String,
     target: Target,
 }
 
 impl Application {
     /// Resolves each `--url`, and tries it once, so that a wrong one shows before the command runs.
-    pub(super) fn prepare_all(options: &Options) -> cli::Result<Vec<Self>> {
+    pub(crate) fn prepare_all(options: &UrlArgs, timeout: Duration) -> cli::Result<Vec<Self>> {
         let trust = match &options.cacert {
             Some(file) => Trust::ca_file(file).context("reading --cacert")?,
             None if options.insecure => Trust::Insecure,
             None => Trust::System,
         };
         let prepare = |url: &String| {
-            let deadline = Instant::now() + *options.deadline;
+            let deadline = Instant::now() + timeout;
             let target = Target::new(url, &trust, None, deadline).context("reading --url")?;
             let application = Self { url: url.clone(), target };
             let context = format!("trying {url}");
@@ -40,7 +54,7 @@ impl Application {
         options.urls.iter().map(prepare).collect()
     }
 
-    fn request(&self, deadline: Instant) -> Result<Success, Failure> {
+    pub(crate) fn request(&self, deadline: Instant) -> Result<Success, Failure> {
         let reply = self.target.get(deadline);
         let (code, why) = match (reply.error, reply.status.unwrap_or_default()) {
             (Some(error), _) => (error.cause.as_str(), error.to_string()),

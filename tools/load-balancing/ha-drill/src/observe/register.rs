@@ -17,14 +17,14 @@ pub(super) enum Operation {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Success {
+pub(crate) enum Success {
     /// A read returned the last acknowledged write.
     Verified,
     Other,
 }
 
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     Request(Error),
     /// A read did not return the last acknowledged write.
     LostWrite {
@@ -39,7 +39,7 @@ pub(super) enum Failure {
 }
 
 impl Failure {
-    pub(super) fn code(&self) -> &'static str {
+    pub(crate) fn code(&self) -> &'static str {
         match self {
             Self::Request(error) => error.code(),
             Self::LostWrite { .. } => "lost-write",
