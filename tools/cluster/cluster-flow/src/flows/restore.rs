@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::time::Duration;
 
 use cli::Context;
 use serde::Deserialize;
@@ -36,6 +37,9 @@ const PARTS: &Parts<Restore> = &[
 ];
 /// ssh-fan holds its input in memory.
 const CHUNK_BYTES: u64 = 128 << 20;
+/// A restarted kubelet reports its pods as not ready until it has probed them, by default within ten seconds.
+const KUBELET_PAUSE: Duration = Duration::from_secs(15);
+const MAX_KUBELET_BATCHES: usize = 20;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -152,8 +156,19 @@ impl Restore {
     }
 }
 
+/// Restarts a few at a time, so that each Service keeps endpoints.
 fn restart_kubelets(run: &mut Run, _: &Restore, hosts: &Hosts) -> Outcome {
-    run.step(hosts, &Remote::system("systemctl").args(["restart", "kubelet"]))
+    let names: Vec<_> = hosts.names().collect();
+    for (index, batch) in names.chunks(names.len().div_ceil(MAX_KUBELET_BATCHES).max(1)).enumerate() {
+        if index > 0 {
+            run.system.sleep(KUBELET_PAUSE)?;
+        }
+        run.step(
+            &hosts.named(batch.iter().copied()),
+            &Remote::system("systemctl").args(["restart", "kubelet"]),
+        )?;
+    }
+    Ok(())
 }
 
 /// A roll that was cut short may have left a control plane out of haproxy.
