@@ -39,7 +39,7 @@ spec:
           image: docker.io/traefik:lab
           resources: {{ toJson .Values.resources }}
           readinessProbe:
-            httpGet: {path: /ping, port: 8080}
+            httpGet: {path: {{ .Values.deployment.readinessPath | default "/ping" }}, port: 8080}
             {{- .Values.readinessProbe | default (dict "timeoutSeconds" 5) | toYaml | nindent 12 }}
           {{- if $file.enabled }}
           volumeMounts: [{name: dynamic, mountPath: /etc/traefik/dynamic}]
@@ -66,7 +66,12 @@ spec:
             - --global.checkNewVersion={{ .Values.global.checkNewVersion }}
             - --ping=true
             - --providers.kubernetesingress
+            - --providers.kubernetesingress.allowEmptyServices={{ dig "allowEmptyServices" true .Values.providers.kubernetesIngress }}
             {{- if dig "publishedService" "enabled" true .Values.providers.kubernetesIngress }}
             - --providers.kubernetesingress.ingressendpoint.publishedservice={{ .Release.Namespace }}/traefik
             {{- end }}
             - --providers.kubernetesingress.ingressendpoint.ip={{ .Values.providers.kubernetesIngress.ingressEndpoint.ip }}
+{{- range .Values.extraObjects }}
+---
+{{ toYaml . }}
+{{- end }}

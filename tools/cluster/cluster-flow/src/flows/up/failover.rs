@@ -12,6 +12,28 @@ const TRAEFIK_OPTIONS: [(&str, &str); 2] = [
 /// Traefik may pick the dead pod again. With one of two pods dead, a request in 2^15 does so every time.
 const ATTEMPTS: u8 = 15;
 
+/// The values with which Traefik might not serve the Ingress of its readiness probe, and so never become ready.
+const READINESS_CONFLICTS: [&str; 18] = [
+    "/deployment/healthchecksPort",
+    "/deployment/healthchecksScheme",
+    "/deployment/readinessPath",
+    "/fullnameOverride",
+    "/ingressClass/enabled",
+    "/ingressClass/name",
+    "/nameOverride",
+    "/namespaceOverride",
+    "/providers/kubernetesIngress/allowEmptyServices",
+    "/providers/kubernetesIngress/crossProviderNamespaces",
+    "/providers/kubernetesIngress/enabled",
+    "/providers/kubernetesIngress/ingressClass",
+    "/providers/kubernetesIngress/labelSelector",
+    "/providers/kubernetesIngress/namespaces",
+    "/rbac/namespaced",
+    "/ports/web/expose",
+    "/service/enabled",
+    "/service/nameOverride",
+];
+
 /// Completes the values of the add-on `name`. Those that it has stay.
 pub(super) fn add_values(values: &mut Value, name: &str, platform: &Platform) {
     match name {
@@ -47,8 +69,8 @@ fn add_traefik_values(values: &mut Value) {
         "service": {"spec": {"externalTrafficPolicy": "Local"}},
         // It stops after the applications when its node shuts down.
         "priorityClassName": "system-cluster-critical",
-        // /ping succeeds before the routes are loaded, and one slow probe must not take the node out.
-        "readinessProbe": {"initialDelaySeconds": 5, "periodSeconds": 3, "failureThreshold": 3, "timeoutSeconds": 5},
+        // One slow probe must not take the node out.
+        "readinessProbe": {"periodSeconds": 3, "failureThreshold": 3, "timeoutSeconds": 5},
         "providers": {"file": {"enabled": true, "content": {"http": {"middlewares": middlewares}}}},
         "ports": {"web": entry_point, "websecure": entry_point},
         "additionalArguments": [],
@@ -75,6 +97,33 @@ fn add_traefik_values(values: &mut Value) {
             append(values, "/additionalArguments", format!("{option}{value}"));
         }
     }
+    add_readiness_route(values);
+}
+
+/// Traefik's /ping succeeds before it has read any Ingress. On a booting node, where kube-proxy may start later, it
+/// would answer 404 for half a minute. So the probe reaches /ping through an Ingress.
+fn add_readiness_route(values: &mut Value) {
+    let argument = has_argument(values, "--providers.kubernetesingress.").then_some("/additionalArguments");
+    if let Some(key) = READINESS_CONFLICTS.into_iter().find(|key| values.pointer(key).is_some()).or(argument)
+    {
+        let key = key[1..].replace('/', ".");
+        return cli::warn(format!(
+            "add-on traefik: with your {key}, a pod may be ready before it has its routes"
+        ));
+    }
+    let redirect = json!({"bareplane-ready": {"redirectRegex": {"regex": "^.+$", "replacement": "/ping"}}});
+    let providers = json!({"file": {"content": {"http": {"middlewares": redirect}}}, "kubernetesIngress": {"allowEmptyServices": true}});
+    add_defaults(
+        values,
+        json!({"deployment": {"readinessPath": "/ready"}, "providers": providers, "extraObjects": []}),
+    );
+    // No request gets to the backend, but it must exist.
+    let path = json!({"path": "/ready", "pathType": "Exact", "backend": {"service": {"name": "traefik", "port": {"name": "web"}}}});
+    let ingress = json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": {"name": "bareplane-ready", "annotations": {"traefik.ingress.kubernetes.io/router.entrypoints": "traefik",
+            "traefik.ingress.kubernetes.io/router.middlewares": "bareplane-ready@file"}},
+        "spec": {"ingressClassName": "traefik", "rules": [{"http": {"paths": [path]}}]}});
+    append(values, "/extraObjects", ingress);
 }
 
 /// Traefik ignores the case of its options.
@@ -84,7 +133,7 @@ fn has_argument(values: &Value, prefix: &str) -> bool {
     arguments.any(|argument| argument.to_lowercase().starts_with(&prefix.to_lowercase()))
 }
 
-fn append(values: &mut Value, pointer: &str, item: String) {
+fn append(values: &mut Value, pointer: &str, item: impl Into<Value>) {
     if let Some(Value::Array(items)) = values.pointer_mut(pointer) {
         items.push(item.into());
     }
@@ -128,6 +177,17 @@ mod tests {
                 !values.to_string().contains("@file") && !values.to_string().contains("dialTimeout"),
                 "{values}"
             );
+        }
+    }
+
+    #[test]
+    fn the_probe_needs_no_ingress_that_traefik_would_ignore() {
+        for (provider, path) in [(json!({}), json!("/ready")), (json!({"namespaces": ["shop"]}), Value::Null)]
+        {
+            let mut values = json!({"providers": {"kubernetesIngress": provider}});
+            add_traefik_values(&mut values);
+            assert_eq!(values["deployment"]["readinessPath"], path);
+            assert_eq!(values["extraObjects"][0]["spec"]["rules"][0]["http"]["paths"][0]["path"], path);
         }
     }
 
