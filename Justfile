@@ -73,6 +73,10 @@ bench-cluster *args:
 bench-cluster-operations *args:
     tests/bench/cluster-operations {{args}}
 
+# Count the requests that fail when hosts of the whole platform do (root)
+bench-host-failures:
+    tests/bench/host-failures
+
 # Benchmark streaming against DuckDB, Spark, kcat, psql, jq and Miller
 bench-stream *args:
     tests/bench/stream {{args}}

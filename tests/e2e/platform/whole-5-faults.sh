@@ -1,0 +1,66 @@
+#!/bin/bash
+# Step 11 of docs/whole-platform.md: the page outlasts any one host and the API, and returns after a blackout.
+# Weight: all
+# Needs: root, need_platform
+# shellcheck disable=SC2016 # for jq and the hosts' shells
+. "$(dirname "$0")/../lib.sh"
+uses platform platform/faults
+WITHOUT_OBSERVERS=yes platform_lab 2
+eventually 120 page
+
+expect 0 kubectl cordon w2
+expect 0 kubectl -n shop delete pods --field-selector spec.nodeName=w2
+expect 0 kubectl uncordon w2
+expect 1 drill --host w1
+assert_records 'all(.error == "refused" and .clients == [] and (.why | contains("all 2 pods of shop/deployment/basket are on w1")))'
+expect 0 spread_workloads
+eventually 180 drill --plan
+assert_records 'length == 7 and any(.[].notes[]; contains("the only pod of argocd/"))'
+proved "a host with all pods of the page is refused, and the command of the status spreads them"
+
+expect 0 guide 11
+cat "$OUT"
+[ "$(grep -c ' ok$' "$OUT") $(grep -cE '^w[12] .* of [0-9]+( +[0-9]+ s){3} +ok$' "$OUT")" = "7 2" ] || fail "a turn or a time is missing"
+proved "each host is cut off in turn; the workers leave their Services, and their pods are replaced"
+
+is_cut_off() { ! hosts exec lb1 ping -c 1 -W 2 10.77.0.31 >/dev/null; }
+ha-drill hosts --kubeconfig admin.conf --host w1 --duration 15s platform.yaml &
+drill_pid=$!
+within 180 hosts exec w1 nft list table netdev bareplane_drill
+kill -KILL $drill_pid
+expect 137 wait_child 10 $drill_pid
+post_orders "cut$RANDOM" 200 >"$WORK/orders" &
+within 10 is_cut_off
+wait_child 120 $!
+within 60 ssh -o ConnectTimeout=2 w1 true
+proved "a cut ends although ha-drill was killed"
+
+# A third pod of the Service logs its requests, and closes the connection without a response.
+expect 0 kubectl -n shop run mute --image "$BUSYBOX_IMAGE" --labels app=basket -- \
+  nc -ll -p 8080 -e sh -c 'read -r _ path _; echo "$path" >/proc/1/fd/1'
+is_page_broken() { ! page; }
+within 120 is_page_broken
+post_orders "lost$RANDOM" 20 >>"$WORK/orders"
+received_orders >"$WORK/received"
+expect 0 kubectl -n shop delete pod mute --grace-period 1
+with_status() { sed -n "s/ $1\$//p" "$WORK/orders" | sort; }
+[ -z "$(uniq -d "$WORK/received")" ] || fail "delivered twice: $(uniq -d "$WORK/received")"
+[ -z "$(with_status 200 | comm -23 - "$WORK/received")" ] || fail "a confirmed POST has not arrived"
+[ "$(with_status 200 | grep -c cut)" -gt 190 ] || fail "POSTs do not go around a dead node"
+unanswered=$(with_status 502 | comm -12 - "$WORK/received" | grep -c lost) || fail "no response was lost"
+proved "of 220 POSTs, $(with_status 200 | wc -l) were confirmed, $unanswered lost their response, and none arrived twice"
+
+expect 0 lab_drill 'ssh {node} reboot' status --host w2 --duration 30s --max-failed 0
+hosts exec w2 journalctl -b -1 -u kubelet --grep 'node is shutting down' >/dev/null || fail "the kubelet has missed the shutdown"
+proved "no request fails when a worker reboots"
+
+before=$(cluster_fingerprint)
+expect 0 observe_without_api 45
+assert_records 'all(.command_status == 0 and .requests > 0 and .failed == 0)'
+[ "$(cluster_fingerprint)" = "$before" ] || fail "a node was declared dead, or a pod evicted"
+expect 0 observe_restore
+assert_records 'all(.command_status == 0 and .requests > 0 and .failed == 0)'
+proved "no request to the page fails without an API server, or during a restore of etcd"
+
+black_out w1 w2 cp3 cp2 cp1 lb2 lb1
+proved "after a blackout, the page and the status return without a command"
