@@ -12,7 +12,7 @@ pub struct Prediction {
     /// The fault on the balancer that holds the address: `keepalived-stopped`, `keepalived-killed`,
     /// `haproxy-killed`, `haproxy-hung`, `host-killed`, `carrier`, `partition`, `failback`, `reload`,
     /// `api-killed`, `api-silent`, `api-500`; or one of the two kinds of VRRP failover, `graceful` and
-    /// `silent`.
+    /// `silent`. `api-down` is the outage of applications while no API server responds.
     pub case: String,
     /// The shortest outage, in milliseconds.
     pub min_ms: u32,

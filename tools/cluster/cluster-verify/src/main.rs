@@ -94,8 +94,8 @@
 //! only while their sessions are up.
 //!
 //! A node's clock is read from its lease, which the kubelet renews every ten
-//! seconds. A clock that is less than twenty seconds slow looks like a slow
-//! kubelet.
+//! seconds, or four with `cluster.failover: fast`. A clock that is behind by less than
+//! twice that looks like a slow kubelet.
 
 // `snapshot` queries a live cluster, and `objects` reads saved kubectl output; both yield a `Snapshot`.
 // `external` reads the records of vip-status and etcd-check. `checks` compares these with the platform

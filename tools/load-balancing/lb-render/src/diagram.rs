@@ -19,6 +19,7 @@ fn title(case: &str) -> &str {
         "failback" => "host back",
         "api-killed" => "API server dead",
         "api-silent" => "API server silent",
+        "api-down" => "no API server",
         other => other,
     }
 }
@@ -76,7 +77,7 @@ fn wrap(text: &str) -> Vec<String> {
 }
 
 fn format_holders(names: Option<&Vec<String>>) -> String {
-    names.map_or("?".into(), |names| names.join("+"))
+    names.map_or("?".into(), |names| if names.is_empty() { "none".into() } else { names.join("+") })
 }
 
 /// Draws the arrow between the holders, such as `--- 2.6 to 3.6 s -->`. It is made of `=` if the holder stays

@@ -310,3 +310,22 @@ fn a_failed_server_gets_connections_until_it_is_marked_down() {
     let with_backup = " server a 10.0.0.1:6443 check inter 1s fall 2\n server b 10.0.0.2:6443 check backup";
     assert_eq!(client_impacts(with_backup)[0], (Some(2000.0), None));
 }
+
+#[test]
+fn applications_go_down_with_the_api_only_if_its_check_releases_the_address() {
+    let haproxy =
+        "listen api\n bind :6443\n server a 10.0.0.1:6443\nlisten web\n bind :80\n server w 10.0.0.2:30080\n";
+    let curl = "script \"/usr/bin/curl -fk https://localhost:6443/healthz\"";
+    for (script, expected) in [
+        (curl, "lb1> 0..-"),
+        (&format!("{curl}\n weight -2"), "lb1>lb1 0..0"),
+        ("script \"/usr/bin/nc -z localhost 6443\"", "lb1>lb1 0..0"),
+        ("script \"/usr/bin/pidof haproxy\"", "lb1>lb1 0..0"),
+        ("script \"/etc/missing.sh\"", "lb1>? -..-"),
+    ] {
+        let [first, second] = [101, 100].map(|priority| keepalived_conf(script, "", priority));
+        let predictions =
+            predict_files(&[("lb1.conf", &first), ("lb2.conf", &second), ("haproxy.cfg", haproxy)]);
+        assert_eq!(summary(&predictions, "api-down"), expected, "{script}");
+    }
+}
