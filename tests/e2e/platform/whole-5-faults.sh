@@ -29,7 +29,7 @@ drill_pid=$!
 within 180 hosts exec w1 nft list table netdev bareplane_drill
 kill -KILL $drill_pid
 expect 137 wait_child 10 $drill_pid
-post_orders "cut$RANDOM" 200 >"$WORK/orders" &
+post_orders cut 200 >"$WORK/orders" &
 within 10 is_cut_off
 wait_child 120 $!
 within 60 ssh -o ConnectTimeout=2 w1 true
@@ -40,7 +40,7 @@ expect 0 kubectl -n shop run mute --image "$BUSYBOX_IMAGE" --labels app=basket -
   nc -ll -p 8080 -e sh -c 'read -r _ path _; echo "$path" >/proc/1/fd/1'
 is_page_broken() { ! page; }
 within 120 is_page_broken
-post_orders "lost$RANDOM" 20 >>"$WORK/orders"
+post_orders lost 20 >>"$WORK/orders"
 received_orders >"$WORK/received"
 expect 0 kubectl -n shop delete pod mute --grace-period 1
 with_status() { sed -n "s/ $1\$//p" "$WORK/orders" | sort; }
