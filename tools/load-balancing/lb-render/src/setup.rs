@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use cidr::Family;
 use failover::{Detection, Timing, VrrpVersion};
-use platform::{CheckMode, Host, LoadBalancing, Platform};
+use platform::{CheckMode, Failover, Host, LoadBalancing, Platform};
 use serde::Serialize;
 
 use crate::backlog::Backlog;
@@ -126,6 +126,8 @@ pub(crate) struct BalancerSetup {
     dual: bool,
     families: Vec<FamilySetup>,
     servers: Vec<Server>,
+    /// Whether an API server that returns must stay ready for some seconds before it gets requests.
+    has_slow_rise: bool,
     pub(crate) listeners: Vec<ListenerSetup>,
     /// The options with which ha-vipcheck keeps the address for the listeners, each after a space.
     fallback_options: String,
@@ -222,6 +224,7 @@ impl BalancerSetup {
             fallback_options: fallback_options(balancing, first_family, platform.balanced_port()),
             families,
             servers: servers(platform)?,
+            has_slow_rise: platform.cluster.failover == Failover::Fast && servers(platform)?.len() > 1,
             listeners: listeners.collect::<Result<_, _>>()?,
             backlog: Backlog::MINIMUM,
             check: Check::new(balancing),
