@@ -18,6 +18,7 @@ elastic_up "$WORK" || fail "Elasticsearch does not come up"
 api_certificate
 create_node w1 10.77.0.31
 export KUBECONFIG=$API_DIR/super-admin.conf NODE_NAME=w1 K8S_NODE_NAME=w1 LOGS_USER=admin LOGS_PASSWORD=elastic-secret
+echo "$LOGS_PASSWORD" >password
 elastic_do PUT /_index_template/pods '{"index_patterns": ["logs-*"], "template": {"mappings": {"properties": {
   "@timestamp": {"type": "date_nanos"}, "kubernetes.labels": {"type": "object", "enabled": false},
   "app.ms": {"type": "long"}}}}}' >/dev/null
@@ -66,7 +67,7 @@ on_node() {
 }
 render() {
   fluentd-render -q --url "http://127.0.0.1:$port" --index "logs-$engine-x" --secret-name es --exclude-annotated \
-    --engine "$engine" "$@" "$ROOT/tests/fixtures/examples/platform.yaml" | sed "s|/state/|$WORK/$engine/|g"
+    --engine "$engine" "$@" "$ROOT/tests/fixtures/examples/platform.yaml" | sed "s|/state/|$WORK/$engine/|g; s|/login/|$WORK/|g"
 }
 run_engine() {
   local words

@@ -9,14 +9,15 @@ mod sink;
 use std::path::Path;
 use std::sync::Arc;
 
-use batch_spool::{Buffering, CommandFailure, DeliverySummary, Pipeline, Spool, SpoolSettings};
+use batch_spool::{Buffering, CommandFailure, DeliverySummary, Pipeline, SpoolSettings};
 use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
 use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
 
-pub use loss::LastLoss;
+pub use batch_spool::Spool;
+pub use loss::{LastLoss, load_or_reset, take_loss};
 pub use sink::Sink;
 
 /// The commands that receive the rows, and the batch limits. The source must have a `--state` option.
@@ -131,8 +132,7 @@ impl IntoArgs {
             batch_id_variable: cli::BATCH_ID_VARIABLE,
             buffering,
         };
-        let source_state = serde_json::to_value(source).invalid(context)?;
-        Spool::open(state, lock, source_state, settings, Arc::clone(stop)).map(Some).context(context)
+        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).context(context)
     }
 }
 
@@ -143,8 +143,9 @@ impl IntoArgs {
 /// Fails if a command failed, with status 2 if a retry cannot help, or if a stop was requested before all
 /// batches were delivered.
 pub fn finish(spool: Spool, state: &impl Serialize, stop: &StopSignal, is_endless: bool) -> Result<()> {
-    let DeliverySummary { mut failures, pending_batches, pending_rows } =
+    let DeliverySummary { mut failures, pending_batches, pending_rows, loss } =
         spool.finish(state).context("handing over")?;
+    loss.inspect(loss::report);
     // The last failure decides the exit status; a retryable one takes precedence.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
     let last_failure = failures.pop();

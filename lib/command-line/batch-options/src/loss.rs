@@ -1,7 +1,10 @@
-//! The latest loss of a source, which it keeps in its state so that a restart does not hide it.
+//! The losses of a source. It keeps the latest in its state, so that a restart does not hide it.
 
+use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use batch_spool::{Loss, Spool};
+use cli::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 /// Losses that are less than this apart are added up.
@@ -28,4 +31,37 @@ impl LastLoss {
     pub fn is_none(&self) -> bool {
         self.at == 0
     }
+}
+
+/// Loads a source's state. If the source is unattended, it gives the file's `path`, and a damaged file is put aside.
+/// Also returns whether that has happened.
+///
+/// # Errors
+/// As `load`, unless the file was put aside.
+pub fn load_or_reset<T>(
+    path: Option<&Path>,
+    max_version: u64,
+    load: impl FnOnce() -> Result<Option<T>>,
+) -> Result<(Option<T>, bool)> {
+    let Some(path) = path else { return Ok((load()?, false)) };
+    let ledger = batch_spool::pending_counts(path);
+    let is_newer = matches!(ledger, Err(batch_spool::Error::NewerLedger { .. }));
+    match load().and_then(|state| ledger.context("continuing from the state").map(|_| state)) {
+        Ok(state) => Ok((state, false)),
+        Err(error) if is_newer => Err(error),
+        Err(error) => cli::quarantine_state(path, max_version, error).map(|()| (None, true)),
+    }
+}
+
+/// Reports and returns what the spool has lost since the last call.
+pub fn take_loss(spool: &mut Spool) -> Option<Loss> {
+    spool.take_loss().inspect(report)
+}
+
+pub(crate) fn report(Loss { rows, bytes }: &Loss) {
+    let rows = if *rows > 0 { format!(" ({rows} rows)") } else { String::new() };
+    cli::warn_with_hint(
+        format!("{bytes} bytes{rows} of the spool are lost, since its files were damaged or missing"),
+        "what is left of them is kept beside the state as *.damaged, for a week",
+    );
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use batch_spool::Spool;
+use batch_spool::{Loss, Spool};
 use cli::{Context, Out, Result};
 use process::StopSignal;
 use serde::Serialize;
@@ -70,6 +70,21 @@ impl<'a> Sink<'a> {
         self.spool.as_ref().map_or(0, Spool::pending_bytes)
     }
 
+    /// Returns the spool of `--into`.
+    pub fn spool(&self) -> Option<&Spool> {
+        self.spool.as_ref()
+    }
+
+    /// Returns the number of deliveries that have failed in a row.
+    pub fn failure_count(&self) -> u32 {
+        self.spool.as_ref().map_or(0, Spool::failure_count)
+    }
+
+    /// Reports and returns what the spool has lost since the last call, for the source to add to its state.
+    pub fn take_loss(&mut self) -> Option<Loss> {
+        self.spool.as_mut().and_then(crate::take_loss).inspect(|_| self.mark_dirty())
+    }
+
     /// Logs that an endless source pauses, if the spool has become full since the last call.
     pub fn report_pause(&mut self) {
         let is_full = !self.has_capacity();
@@ -98,7 +113,7 @@ impl<'a> Sink<'a> {
         self.dirty_since.get_or_insert_with(Instant::now);
     }
 
-    /// Saves the state at once. All rows must have been delivered, as before the first one is written.
+    /// Saves the state at once, and ends the batch. Without a spool, all rows must have been delivered, as before the first one is written.
     pub fn save(&mut self, state: &impl Serialize) -> Result<()> {
         match (&mut self.spool, &self.state_file) {
             (Some(spool), _) => spool.seal(state).context(SPOOL_CONTEXT),

@@ -38,22 +38,45 @@ impl BatchState {
     /// # Errors
     /// Fails if the file cannot be read, belongs to another stream of batches, or is locked by another run.
     pub fn open(path: &Path, batch: &BatchId) -> Result<(Self, Option<Vec<u8>>)> {
+        Self::open_with(path, batch, |_, error| Err(error))
+    }
+
+    /// Like [`Self::open`], for a state that is worth less than going on. Under an unattended source, a file that is
+    /// damaged or belongs to other batches is put aside.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_or_reset(path: &Path, batch: &BatchId) -> Result<(Self, Option<Vec<u8>>)> {
+        if !crate::is_unattended() {
+            return Self::open(path, batch);
+        }
+        Self::open_with(path, batch, |file, error| crate::quarantine_state(file, STATE_VERSION.into(), error))
+    }
+
+    fn open_with(
+        path: &Path,
+        batch: &BatchId,
+        recover: fn(&Path, Error) -> Result<()>,
+    ) -> Result<(Self, Option<Vec<u8>>)> {
         let mut next_path = path.as_os_str().to_owned();
         next_path.push(".next");
         let (next_path, lock) = (
             PathBuf::from(next_path),
             files::Lock::acquire_sidecar(path).context("locked: locking a state")?,
         );
-        let (committed_state, pending_state) = (read_state(path)?, read_state(&next_path)?);
-        if let Some((saved_batch, _)) = pending_state
-            .as_ref()
-            .or(committed_state.as_ref())
-            .filter(|(saved_batch, _)| saved_batch.stream != batch.stream)
-        {
-            let reason = format!("{} belongs to other batches: {saved_batch}, not {batch}", path.display());
-            return Err(Error::invalid(RESUME_CONTEXT, reason)
-                .hint("remove it and the file .next beside it to start over"));
-        }
+        let load = |file: &Path| {
+            let state = read_state(file).and_then(|state| match state {
+                Some((saved_batch, _)) if saved_batch.stream != batch.stream => {
+                    let reason =
+                        format!("{} belongs to other batches: {saved_batch}, not {batch}", path.display());
+                    Err(Error::invalid(RESUME_CONTEXT, reason)
+                        .hint("remove it and the file .next beside it to start over"))
+                }
+                state => Ok(state),
+            });
+            state.or_else(|error| recover(file, error).map(|()| None))
+        };
+        let (pending_state, committed_state) = (load(&next_path)?, load(path)?);
         let is_acknowledged = pending_state.as_ref().is_some_and(|(saved_batch, _)| saved_batch != batch);
         if is_acknowledged {
             std::fs::rename(&next_path, path).context(RESUME_CONTEXT)?;

@@ -42,6 +42,13 @@ impl Error {
         self
     }
 
+    /// Turns the error into one with status 3, after which a retry may help.
+    #[must_use]
+    pub fn retryable(mut self) -> Self {
+        self.kind = FaultKind::Unavailable;
+        self
+    }
+
     /// Returns whether the error is permanent or retryable.
     pub fn kind(&self) -> FaultKind {
         self.kind

@@ -63,7 +63,9 @@ mod wrong_input;
 pub use answer::Answer;
 pub use args::{Duration, Format, Timestamp, parse_server_url, parse_url_option};
 pub use backoff::Backoff;
-pub use batch::{ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps, check_gap, skips_change};
+pub use batch::{
+    ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps, check_gap, is_unattended, skips_change,
+};
 pub use batch_state::BatchState;
 pub use cache::cache_path;
 pub use clock_args::ClockArgs;
@@ -82,7 +84,7 @@ pub use reject_args::RejectArgs;
 pub use rejects::RejectWriter;
 pub use resumable_file::ResumableFile;
 pub use secret::read_secret;
-pub use state::StateArgs;
+pub use state::{StateArgs, quarantine_state};
 pub use steps::StepReporter;
 pub use table::{terminal_columns, wrap_text};
 pub use values::Address as HostPort;

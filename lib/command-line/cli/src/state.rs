@@ -36,6 +36,23 @@ fn first_version() -> u32 {
     1
 }
 
+/// Puts aside a state file whose loading has failed with `error`, and warns, so that the command can start over.
+///
+/// # Errors
+/// Returns `error` if the file cannot be read at all, or if it has a newer version than `max_version`.
+pub fn quarantine_state(path: &Path, max_version: u64, error: Error) -> Result<()> {
+    let is_damaged = files::read(path, files::MAX_STATE_BYTES).is_ok_and(|content| {
+        let first_line = content.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        [&content, first_line].iter().all(|json| files::unsupported_version(json, max_version).is_none())
+    });
+    if !is_damaged {
+        return Err(error);
+    }
+    let new_path = files::quarantine(path).context("putting a damaged state aside")?;
+    crate::warn(format!("{error}; it is kept as {}, and the state starts over", new_path.display()));
+    Ok(())
+}
+
 impl StateArgs {
     /// Returns the path of the state file; `None` without `--state`.
     pub fn path(&self) -> Option<&Path> {

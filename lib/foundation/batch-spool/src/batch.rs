@@ -71,6 +71,20 @@ impl Batch {
         )))
     }
 
+    /// Whether the file is missing or has another size, or with `is_thorough` another checksum or a read error.
+    pub(crate) fn is_damaged(&self, state_path: &Path, is_thorough: bool) -> bool {
+        match File::open(batch_path(state_path, self.number)) {
+            Ok(file) if is_thorough => !self.is_intact(&file).unwrap_or(false),
+            Ok(file) => file.metadata().is_ok_and(|metadata| metadata.len() != self.bytes),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
+    }
+
+    pub(crate) fn quarantine(&self, state_path: &Path) {
+        // The file may be missing.
+        _ = files::quarantine(&batch_path(state_path, self.number));
+    }
+
     /// Removes trailing bytes that the state file never recorded.
     pub(crate) fn truncate(&self, state_path: &Path) -> Result<()> {
         let path = batch_path(state_path, self.number);
@@ -79,7 +93,11 @@ impl Batch {
                 length if length > self.bytes => file.set_len(self.bytes),
                 _ => Ok(()),
             });
-        truncate_result.context(format!("reading {}", path.display()))
+        match truncate_result {
+            // Its delivery reports that.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            result => result.context(format!("reading {}", path.display())),
+        }
     }
 
     pub(crate) fn remove(&self, state_path: &Path) {
@@ -101,22 +119,24 @@ fn size_and_checksum(mut rows: impl Read) -> io::Result<(u64, u32)> {
     }
 }
 
-/// Removes batch files that the state file does not list. A killed run leaves them half written or not yet
-/// deleted.
-pub(crate) fn remove_orphans(state_path: &Path, listed_batches: &[Batch]) -> io::Result<()> {
+/// Returns the batch files that the state file does not list, and removes those whose quarantine has expired.
+pub(crate) fn find_orphans(state_path: &Path, listed_batches: &[Batch]) -> io::Result<Vec<PathBuf>> {
     let directory =
         state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let prefix = format!("{}.", state_path.file_name().unwrap_or_default().to_string_lossy());
+    let number_of = |name: &str| name.strip_prefix(&prefix)?.strip_suffix(".batch")?.parse::<u64>().ok();
+    let mut orphans = Vec::new();
     for entry in fs::read_dir(directory)? {
-        let file_name = entry?.file_name().to_string_lossy().into_owned();
-        let number = file_name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".batch"));
-        if let Some(number) = number.and_then(|number| number.parse().ok())
+        let entry = entry?;
+        if let Some(number) = number_of(&entry.file_name().to_string_lossy())
             && listed_batches.iter().all(|batch| batch.number != number)
         {
-            fs::remove_file(batch_path(state_path, number))?;
+            orphans.push(batch_path(state_path, number));
+        } else if files::expired_quarantine(&entry).is_some_and(|name| number_of(&name).is_some()) {
+            fs::remove_file(entry.path())?;
         }
     }
-    Ok(())
+    Ok(orphans)
 }
 
 /// A batch that rows are still being appended to.

@@ -1,6 +1,7 @@
 //! The error type of the spool.
 
 use std::io;
+use std::path::PathBuf;
 
 use fault::{Fault, FaultKind};
 
@@ -21,6 +22,14 @@ pub enum Error {
     /// The state file or a batch is corrupt, or does not fit the given commands.
     #[error("{0}")]
     InvalidState(String),
+    /// The state file lists its batches in a newer format.
+    #[error("{}: its batches have version {version}: written by a newer release", path.display())]
+    NewerLedger {
+        /// The state file.
+        path: PathBuf,
+        /// The version of the format.
+        version: u64,
+    },
     /// No shell with the `pipefail` option was found.
     #[error("neither bash nor an sh with pipefail found")]
     NoShell,
@@ -61,9 +70,10 @@ impl Fault for Error {
             Self::File(error) => error.kind(),
             Self::Io { source, .. } => Fault::kind(source),
             // Status 2 is invalid input, 126 and 127 a program that cannot be run: a retry would not help.
-            Self::InvalidState(_) | Self::NoShell | Self::Status { status: 2 | 126 | 127, .. } => {
-                FaultKind::Invalid
-            }
+            Self::InvalidState(_)
+            | Self::NewerLedger { .. }
+            | Self::NoShell
+            | Self::Status { status: 2 | 126 | 127, .. } => FaultKind::Invalid,
             Self::Status { .. } | Self::Signal { .. } | Self::Unread { .. } => FaultKind::Unavailable,
         }
     }

@@ -1,13 +1,15 @@
 //! The ledger: the part of the state file that tracks batches, next to the source's own position.
 
 use std::collections::hash_map::RandomState;
+use std::fs;
 use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::batch::Batch;
+use crate::batch::{self, Batch};
+use crate::error::IoContext;
 use crate::{Error, Result};
 
 /// The key of the ledger in the state file's JSON object.
@@ -38,6 +40,33 @@ pub(crate) struct Ledger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "growing")]
     pub(crate) open_batch: Option<Batch>,
+    /// The loss that the source has not recorded yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) loss: Option<Loss>,
+}
+
+/// The batches that an unattended spool has skipped, because they or the state file were damaged or missing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The number of their rows, as far as it is known.
+    pub rows: u64,
+    /// Their size.
+    pub bytes: u64,
+}
+
+/// The source's part of the state file, as the text of a JSON object.
+#[derive(Debug)]
+pub(crate) struct SourceState(Vec<u8>);
+
+impl SourceState {
+    pub(crate) fn new(state: &impl Serialize) -> Result<Self> {
+        match serde_json::to_vec(state) {
+            Ok(json) if json.ends_with(b"}") => Ok(Self(json)),
+            Ok(json) if json == b"null" => Ok(Self(b"{}".into())),
+            Ok(_) => Err(Error::InvalidState("the source's state is not an object".to_owned())),
+            Err(error) => Err(Error::InvalidState(error.to_string())),
+        }
+    }
 }
 
 impl Ledger {
@@ -51,6 +80,7 @@ impl Ledger {
             last_reached: Vec::new(),
             batches: Vec::new(),
             open_batch: None,
+            loss: None,
         });
         // The last run ended with a batch still open: its durable part becomes a sealed batch.
         if let Some(batch) = ledger.open_batch.take() {
@@ -92,11 +122,35 @@ impl Ledger {
     }
 
     /// Atomically replaces the state file with the source's state and this ledger.
-    pub(crate) fn write(&self, path: &Path, source_state: &Value) -> Result<()> {
-        let invalid_state = |error: serde_json::Error| Error::InvalidState(error.to_string());
-        let mut state_json = source_state.clone();
-        state_json[LEDGER_KEY] = serde_json::to_value(self).map_err(invalid_state)?;
-        Ok(files::write_state(path, &state_json)?)
+    pub(crate) fn write(&self, path: &Path, SourceState(source_json): &SourceState) -> Result<()> {
+        // Only the ledger is encoded again: the source's state can be large, and is written twice for each batch.
+        let mut json = source_json[..source_json.len() - 1].to_vec();
+        let separator = if json == b"{" { "" } else { "," };
+        json.extend(format!("{separator}\"{LEDGER_KEY}\":").bytes());
+        serde_json::to_writer(&mut json, self).map_err(|error| Error::InvalidState(error.to_string()))?;
+        json.push(b'}');
+        Ok(files::write_state_json(path, json)?)
+    }
+
+    pub(crate) fn add_loss(&mut self, rows: u64, bytes: u64) {
+        let loss = self.loss.get_or_insert_default();
+        loss.rows += rows;
+        loss.bytes += bytes;
+    }
+
+    /// Removes the batch files that a killed run has left half written or not yet deleted. If the state file
+    /// `is_lost`, they may hold undelivered rows, and are put aside and counted instead.
+    pub(crate) fn clear_orphans(&mut self, state_path: &Path, is_lost: bool) -> Result<()> {
+        let context = format!("looking for batches of {}", state_path.display());
+        for orphan in batch::find_orphans(state_path, &self.batches).context(&context)? {
+            if is_lost {
+                self.add_loss(0, fs::metadata(&orphan).context(&context)?.len());
+                files::quarantine(&orphan)?;
+            } else {
+                fs::remove_file(&orphan).context(&context)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -110,9 +164,7 @@ fn read_ledger(state_path: &Path) -> Result<Option<Ledger>> {
     let mut state: Value = serde_json::from_slice(&state_bytes).map_err(|error| invalid_state(&error))?;
     let Some(ledger) = state.get_mut(LEDGER_KEY).map(Value::take) else { return Ok(None) };
     if let Some(version) = ledger["version"].as_u64().filter(|version| *version > u64::from(LEDGER_VERSION)) {
-        return Err(invalid_state(&format!(
-            "its batches have version {version}: written by a newer release"
-        )));
+        return Err(Error::NewerLedger { path: state_path.to_owned(), version });
     }
     serde_json::from_value(ledger).map(Some).map_err(|error| invalid_state(&error))
 }

@@ -12,10 +12,15 @@
 //!
 //! The state file is replaced atomically, so it survives a kill at any moment. A batch file that it does not
 //! list is an orphan.
+//!
+//! A spool that retries (see [`Buffering`]) is unattended. It skips a damaged or missing batch, and counts it as a
+//! [`Loss`].
 
 mod batch;
+mod disk;
 mod error;
 mod ledger;
+mod pace;
 mod pipeline;
 mod queue;
 mod shell;
@@ -23,7 +28,7 @@ mod spool;
 
 pub use batch::Batch;
 pub use error::{Error, Result};
-pub use ledger::{pending_batches, pending_counts};
+pub use ledger::{Loss, pending_batches, pending_counts};
 pub use pipeline::Pipeline;
 pub use queue::CommandFailure;
 pub use spool::{Buffering, DeliverySummary, Spool, SpoolSettings};

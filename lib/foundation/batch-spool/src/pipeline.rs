@@ -36,6 +36,11 @@ impl Pipeline {
             && !writer.contains("/dev/")
     }
 
+    /// Whether the last command is efk-ship, which stores an event once however often it gets a part of a batch.
+    pub(crate) fn ends_with_shipper(&self) -> bool {
+        self.name().rsplit('/').next() == Some("efk-ship")
+    }
+
     /// Returns the program name of the last command, without its arguments, which may hold secrets.
     pub fn name(&self) -> &str {
         let mut tokens = self.last.split(|c: char| c.is_whitespace() || "({;".contains(c));

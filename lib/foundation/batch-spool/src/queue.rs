@@ -1,21 +1,30 @@
 //! The queue of sealed batches, and the workers that deliver them.
 
-use std::fs::File;
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use fault::{Fault, FaultKind};
-use serde_json::Value;
 
-use crate::batch::Batch;
-use crate::ledger::Ledger;
-use crate::shell::Shell;
+use crate::batch::{Batch, OpenBatch};
+use crate::disk::Disk;
+use crate::ledger::{Ledger, SourceState};
+use crate::pace::Pace;
+use crate::shell::{Scratch, Shell};
 use crate::{Buffering, Error, Pipeline, Result};
 
 /// The environment variable with the number of the last batch that the command got, or 0 if none is known. The
 /// commands before it may have filtered out all rows of later ones.
 const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
+
+/// The environment variable that tells a command that its failure is retried, and that nobody watches.
+const UNATTENDED_VARIABLE: &str = "BAREPLANE_UNATTENDED";
+
+/// The disk counts as tight if it has less room than this many times a batch.
+const TIGHT_DISK_FACTOR: u64 = 64;
+
+/// Batches that have waited behind a slower delivery are verified, since somebody may have touched them.
+const SLOW_DELIVERY: Duration = Duration::from_secs(3);
 
 /// The number of pending batches at which a source without [`Buffering`] waits for its commands.
 pub(crate) const MAX_PENDING_BATCHES: usize = 16;
@@ -42,6 +51,8 @@ pub(crate) struct SharedState {
     pub(crate) shell: Shell,
     pub(crate) batch_id_variable: &'static str,
     pub(crate) buffering: Option<Buffering>,
+    /// `None` unless the spool is unattended.
+    pub(crate) disk: Option<Disk>,
     pub(crate) first_batch_number: u64,
     pub(crate) queue: Mutex<BatchQueue>,
     pub(crate) queue_changed: Condvar,
@@ -50,11 +61,21 @@ pub(crate) struct SharedState {
 #[derive(Debug)]
 pub(crate) struct BatchQueue {
     /// The source's part of the state file, as last written.
-    pub(crate) source_state: Value,
+    pub(crate) source_state: SourceState,
     pub(crate) ledger: Ledger,
     /// Set once the source has finished and adds no more batches.
     pub(crate) is_closed: bool,
     pub(crate) failures: Vec<(usize, CommandFailure)>,
+    pub(crate) paces: Vec<Pace>,
+}
+
+/// What a worker keeps from one delivery to the next.
+struct Worker {
+    scratch: Scratch,
+    /// The checksum of each batch below this number is verified before its delivery.
+    verify_below: u64,
+    /// Whether a failure of this delivery will be retried.
+    is_unattended: bool,
 }
 
 impl SharedState {
@@ -69,8 +90,17 @@ impl SharedState {
         self.queue_changed.wait_timeout(queue, STOP_POLL_INTERVAL).unwrap_or_else(PoisonError::into_inner).0
     }
 
+    pub(crate) fn start_batch(&self) -> Result<OpenBatch> {
+        let queue = self.lock_queue();
+        // A batch file without a state file then proves that the state was lost.
+        if self.disk.is_some() && !self.state_path.exists() {
+            queue.ledger.write(&self.state_path, &queue.source_state)?;
+        }
+        OpenBatch::new(&self.state_path, queue.ledger.next_number)
+    }
+
     /// Saves the source's state and a new batch, then waits for capacity unless the source checks that itself.
-    pub(crate) fn enqueue(&self, source_state: Value, batch: Option<Batch>) -> Result<()> {
+    pub(crate) fn enqueue(&self, source_state: SourceState, batch: Option<Batch>) -> Result<()> {
         let mut queue = self.lock_queue();
         let mut ledger = queue.ledger.clone();
         if let Some(batch) = batch {
@@ -93,25 +123,42 @@ impl SharedState {
 
     /// Delivers batches to one command in order, until none are left or the command fails.
     pub(crate) fn run_worker(&self, command_index: usize, command: &Pipeline) {
-        let (mut spare_file, mut failure_count) = (None, 0);
+        let mut worker = Worker {
+            scratch: Scratch::default(),
+            verify_below: self.first_batch_number,
+            is_unattended: false,
+        };
         while let Some(batch) = self.next_batch(command_index) {
+            let started_at = Instant::now();
+            worker.is_unattended = self.disk.is_some() && !self.lock_queue().is_closed;
+            self.lock_queue().paces[command_index].start();
             let delivery_result = self
-                .deliver(command_index, command, &batch, &mut spare_file)
+                .deliver(command_index, command, &batch, &mut worker)
                 .and_then(|has_reached| self.acknowledge(command_index, batch.number, has_reached));
-            if let Err(error) = delivery_result {
-                let failure = CommandFailure { command: command.name().to_owned(), error };
-                failure_count += 1;
-                // A command that was terminated because of a stop request has not failed.
-                if self.shell.stop.is_requested() || self.wait_to_retry(&failure, failure_count) {
-                    continue;
-                }
+            let mut queue = self.lock_queue();
+            worker.scratch.has_failed = delivery_result.is_err();
+            if self.disk.is_some() && (delivery_result.is_err() || started_at.elapsed() > SLOW_DELIVERY) {
+                worker.verify_below = queue.ledger.next_number + 1;
+            }
+            let Err(error) = delivery_result else {
+                queue.paces[command_index].succeed(batch.bytes);
+                // An idle worker holds no disk space.
+                worker.scratch.spare_file.take_if(|_| queue.ledger.next_number == batch.number + 1);
+                continue;
+            };
+            queue.paces[command_index].failure_count += 1;
+            let failure_count = queue.paces[command_index].failure_count;
+            drop(queue);
+            let failure = CommandFailure { command: command.name().to_owned(), error };
+            // A command that was terminated because of a stop request has not failed.
+            let goes_on = self.shell.stop.is_requested()
+                || self.disk.is_some() && batch.is_damaged(&self.state_path, true)
+                || worker.is_unattended && self.wait_to_retry(&failure, failure_count);
+            if !goes_on {
                 self.lock_queue().failures.push((command_index, failure));
                 self.queue_changed.notify_all();
                 return;
             }
-            failure_count = 0;
-            // An idle worker holds no disk space.
-            spare_file.take_if(|_| self.lock_queue().ledger.next_number == batch.number + 1);
         }
     }
 
@@ -120,7 +167,7 @@ impl SharedState {
         let is_transient = failure.error.kind() == FaultKind::Unavailable
             && !matches!(failure.error, Error::Status { status: 1, .. } | Error::Unread { .. });
         let report = self.buffering.and_then(|buffering| buffering.report_retry);
-        let Some(report) = report.filter(|_| is_transient && !self.lock_queue().is_closed) else {
+        let Some(report) = report.filter(|_| is_transient) else {
             return false;
         };
         report(failure);
@@ -145,7 +192,8 @@ impl SharedState {
             if queue.is_closed {
                 return None;
             }
-            queue = self.wait_for_change(queue);
+            // After a stop request the source closes the spool, so an idle worker need not poll.
+            queue = self.queue_changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
         None
     }
@@ -155,9 +203,18 @@ impl SharedState {
         command_index: usize,
         command: &Pipeline,
         batch: &Batch,
-        spare_file: &mut Option<File>,
+        worker: &mut Worker,
     ) -> Result<bool> {
-        if batch.number < self.first_batch_number {
+        let needs_verification = batch.number < worker.verify_below;
+        if let Some(disk) = &self.disk {
+            disk.adjust_reserve();
+            worker.scratch.is_disk_tight =
+                disk.free_bytes().is_some_and(|free_bytes| free_bytes / TIGHT_DISK_FACTOR < batch.bytes);
+            if batch.is_damaged(&self.state_path, needs_verification) {
+                self.skip(batch);
+                return Ok(false);
+            }
+        } else if needs_verification {
             batch.verify(&self.state_path)?;
         }
         let batch_id = format!("{}.{}-{}", self.lock_queue().ledger.stream, command_index + 1, batch.number);
@@ -166,7 +223,20 @@ impl SharedState {
         let previous_number = self.lock_queue().ledger.last_reached[command_index];
         variables.insert(PREVIOUS_BATCH_VARIABLE.to_owned(), previous_number.to_string());
         variables.insert(self.batch_id_variable.to_owned(), batch_id);
-        self.shell.deliver(command, &variables, batch.open(&self.state_path)?, spare_file)
+        if worker.is_unattended {
+            variables.insert(UNATTENDED_VARIABLE.to_owned(), "1".to_owned());
+        }
+        self.shell.deliver(command, &variables, batch.open(&self.state_path)?, &mut worker.scratch)
+    }
+
+    /// Takes a damaged batch out of the queue, so that it is counted once however many commands there are.
+    fn skip(&self, batch: &Batch) {
+        let ledger = &mut self.lock_queue().ledger;
+        if let Some(index) = ledger.batches.iter().position(|pending| pending.number == batch.number) {
+            ledger.batches.remove(index);
+            ledger.add_loss(batch.rows, batch.bytes);
+            batch.quarantine(&self.state_path);
+        }
     }
 
     fn acknowledge(&self, command_index: usize, number: u64, has_reached: bool) -> Result<()> {
@@ -176,9 +246,17 @@ impl SharedState {
         }
         queue.ledger.first_unacked[command_index] = number + 1;
         let delivered_batches = queue.ledger.drain_acknowledged();
-        queue.ledger.write(&self.state_path, &queue.source_state)?;
+        let remove_delivered = || delivered_batches.iter().for_each(|batch| batch.remove(&self.state_path));
+        match queue.ledger.write(&self.state_path, &queue.source_state) {
+            // A kill in between makes the next run count these batches as lost, but it goes on.
+            Err(Error::File(error)) if error.is_disk_full() && self.disk.is_some() => {
+                remove_delivered();
+                queue.ledger.write(&self.state_path, &queue.source_state)?;
+            }
+            result => result?,
+        }
         drop(queue);
-        delivered_batches.iter().for_each(|batch| batch.remove(&self.state_path));
+        remove_delivered();
         self.queue_changed.notify_all();
         Ok(())
     }

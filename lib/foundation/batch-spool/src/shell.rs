@@ -16,6 +16,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use process::StopSignal;
+use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{PidfdFlags, pidfd_open};
 
 use crate::error::IoContext;
@@ -27,6 +28,17 @@ const PIPE_CAPACITY_BYTES: i32 = 1 << 20;
 
 /// Environment variables, by name.
 pub(crate) type Variables = BTreeMap<String, String>;
+
+/// Where a worker keeps the output of the commands before the last one.
+#[derive(Debug, Default)]
+pub(crate) struct Scratch {
+    /// The file of the last batch: overwriting its pages costs less than allocating new ones.
+    pub(crate) spare_file: Option<File>,
+    /// Whether the output may not fit on the disk.
+    pub(crate) is_disk_tight: bool,
+    /// Whether the last delivery failed.
+    pub(crate) has_failed: bool,
+}
 
 /// A shell with `pipefail`, so that a failure anywhere in a pipeline is reported.
 #[derive(Debug)]
@@ -50,19 +62,27 @@ impl Shell {
 
     /// Delivers a batch to a pipeline. Succeeds only if all commands succeed and the input was fully read.
     ///
-    /// `spare_file` keeps the file for intermediate output between batches: overwriting its pages costs less than
-    /// allocating new ones.
     /// Returns whether any rows reached the last command.
     pub(crate) fn deliver(
         &self,
         pipeline: &Pipeline,
         variables: &Variables,
         batch: File,
-        spare_file: &mut Option<File>,
+        scratch: &mut Scratch,
     ) -> Result<bool> {
+        let spare_file = scratch.spare_file.take();
         let rows = match &pipeline.upstream {
+            Some(script) if scratch.is_disk_tight && pipeline.ends_with_shipper() => {
+                drop(spare_file);
+                let script = format!("{script} | {}", pipeline.last);
+                let status = self.wait(&mut self.spawn(&script, variables, &batch, Stdio::inherit())?)?;
+                return check_exit(status, &batch, "a command of the pipe").map(|()| true);
+            }
             Some(script) => {
-                self.run_upstream(script, pipeline.can_write_to_file(), variables, &batch, spare_file.take())?
+                let in_memory = || memfd_create("batch", MemfdFlags::CLOEXEC).ok().map(File::from);
+                let output =
+                    if scratch.is_disk_tight && scratch.has_failed { in_memory() } else { spare_file };
+                self.run_upstream(script, pipeline.can_write_to_file(), variables, &batch, output)?
             }
             None => batch,
         };
@@ -74,7 +94,7 @@ impl Shell {
         let status = self.wait(&mut child)?;
         check_exit(status, &rows, "it")?;
         // After other commands, a background process may still be reading the file.
-        *spare_file = (pipeline.can_write_to_file() && pipeline.name() == "efk-ship").then_some(rows);
+        scratch.spare_file = (pipeline.can_write_to_file() && pipeline.ends_with_shipper()).then_some(rows);
         Ok(true)
     }
 

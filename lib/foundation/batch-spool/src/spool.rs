@@ -7,19 +7,17 @@ use std::time::{Duration, Instant};
 
 use process::StopSignal;
 use serde::Serialize;
-use serde_json::Value;
 
-use crate::batch::{self, OpenBatch};
-use crate::error::IoContext;
-use crate::ledger::Ledger;
+use crate::batch::OpenBatch;
+use crate::disk::{Disk, MIN_FREE_BYTES};
+use crate::ledger::{Ledger, Loss, SourceState};
+use crate::pace::Pace;
 use crate::queue::{BatchQueue, CommandFailure, MAX_PENDING_BATCHES, SharedState};
 use crate::shell::{Shell, Variables};
-use crate::{Error, Pipeline, Result};
+use crate::{Pipeline, Result};
 
 /// With [`Buffering`], the number of pending batches that bounds the size of the state file.
 const MAX_BUFFERED_BATCHES: usize = 4096;
-/// The free space below which the disk counts as full.
-const MIN_FREE_BYTES: u64 = 1 << 20;
 /// The free space that a delivery may need for intermediate output, in multiples of its batch.
 const DELIVERY_SPACE_FACTOR: u64 = 4;
 
@@ -76,6 +74,8 @@ pub struct DeliverySummary {
     pub pending_batches: usize,
     /// The number of rows in the pending batches.
     pub pending_rows: u64,
+    /// The loss that the source has not taken.
+    pub loss: Option<Loss>,
 }
 
 impl Spool {
@@ -89,13 +89,13 @@ impl Spool {
     pub fn open(
         state_path: &Path,
         lock: &files::Lock,
-        source_state: Value,
+        source_state: impl Serialize,
         settings: SpoolSettings,
         stop: Arc<StopSignal>,
     ) -> Result<Self> {
-        let ledger = Ledger::open(state_path, settings.commands.len())?;
-        batch::remove_orphans(state_path, &ledger.batches)
-            .context(format!("looking for batches of {}", state_path.display()))?;
+        let is_unattended = settings.buffering.is_some_and(|buffering| buffering.report_retry.is_some());
+        let mut ledger = Ledger::open(state_path, settings.commands.len())?;
+        ledger.clear_orphans(state_path, is_unattended && !state_path.exists())?;
         lock.share_with_children()?;
         let directory =
             state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -104,8 +104,15 @@ impl Spool {
             shell: Shell::find(directory.to_owned(), stop)?,
             batch_id_variable: settings.batch_id_variable,
             buffering: settings.buffering,
+            disk: is_unattended.then(|| Disk::new(directory, state_path)),
             first_batch_number: ledger.next_number,
-            queue: Mutex::new(BatchQueue { source_state, ledger, is_closed: false, failures: Vec::new() }),
+            queue: Mutex::new(BatchQueue {
+                source_state: SourceState::new(&source_state)?,
+                ledger,
+                is_closed: false,
+                failures: Vec::new(),
+                paces: vec![Pace::default(); settings.commands.len()],
+            }),
             queue_changed: Condvar::new(),
         });
         let spawn_worker = |(command_index, command)| {
@@ -144,10 +151,7 @@ impl Spool {
         self.is_at_mark = false;
         let open_batch = match &mut self.open_batch {
             Some(open_batch) => open_batch,
-            None => self.open_batch.insert(OpenBatch::new(
-                &self.shared.state_path,
-                self.shared.lock_queue().ledger.next_number,
-            )?),
+            None => self.open_batch.insert(self.shared.start_batch()?),
         };
         if open_batch.batch.variables != self.variables {
             open_batch.batch.variables.clone_from(&self.variables);
@@ -172,7 +176,7 @@ impl Spool {
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn seal_if_due(&mut self, state: &impl Serialize) -> Result<bool> {
-        let is_full = self.open_batch.as_ref().is_some_and(|open| open.batch.bytes >= self.max_batch_bytes);
+        let is_full = self.is_batch_full();
         let is_old = self.first_mark_at.is_some_and(|marked_at| marked_at.elapsed() >= self.max_batch_age);
         if !self.is_at_mark || !(is_full || is_old || self.is_overdue) {
             return Ok(false);
@@ -186,6 +190,39 @@ impl Spool {
             (self.first_mark_at, self.is_overdue) = (None, self.open_batch.is_some());
         }
         Ok(is_old)
+    }
+
+    /// Whether the open batch has reached its size.
+    pub fn is_batch_full(&self) -> bool {
+        self.open_batch.as_ref().is_some_and(|open| open.batch.bytes >= self.max_batch_bytes)
+    }
+
+    /// Returns the time until the marked rows are due; `None` if there are none.
+    pub fn time_until_due(&self) -> Option<Duration> {
+        self.first_mark_at.map(|marked_at| self.max_batch_age.saturating_sub(marked_at.elapsed()))
+    }
+
+    /// Returns how many more bytes an unattended spool can queue without delaying later rows by more than seconds.
+    pub fn window(&self) -> u64 {
+        let (pending_bytes, queue) = (self.pending_bytes(), self.shared.lock_queue());
+        let in_delivery = queue.ledger.batches.first().map_or(0, |batch| batch.bytes);
+        let window = queue.paces.iter().map(Pace::window).max().filter(|_| self.shared.disk.is_some());
+        window.unwrap_or(u64::MAX).saturating_sub(pending_bytes.saturating_sub(in_delivery))
+    }
+
+    /// Whether the commands have taken all sealed batches.
+    pub fn is_idle(&self) -> bool {
+        self.shared.lock_queue().ledger.batches.is_empty()
+    }
+
+    /// Returns the highest number of deliveries that have failed in a row for any command.
+    pub fn failure_count(&self) -> u32 {
+        self.shared.lock_queue().paces.iter().map(|pace| pace.failure_count).max().unwrap_or(0)
+    }
+
+    /// Returns what was lost since the last call, also by earlier runs.
+    pub fn take_loss(&mut self) -> Option<Loss> {
+        self.shared.lock_queue().ledger.loss.take()
     }
 
     /// Seals the open batch if it ends at a mark, so that the next rows start another one.
@@ -209,7 +246,7 @@ impl Spool {
     /// Saves the rows of the open batch together with `state`, and leaves it open.
     fn sync(&mut self, state: &impl Serialize) -> Result<()> {
         let open_batch = self.open_batch.as_mut().map(OpenBatch::sync).transpose()?;
-        let source_state = to_json(state)?;
+        let source_state = SourceState::new(state)?;
         let mut queue = self.shared.lock_queue();
         let ledger = Ledger { open_batch, ..queue.ledger.clone() };
         ledger.write(&self.shared.state_path, &source_state)?;
@@ -250,13 +287,8 @@ impl Spool {
     }
 
     /// Returns the free space on the disk of a spool that retries; `None` if the file system has no size.
-    fn free_bytes(&self) -> Option<u64> {
-        self.shared.buffering?.report_retry?;
-        let disk =
-            nix::sys::statvfs::statvfs(&self.shared.shell.temp_dir).ok().filter(|disk| disk.blocks() > 0)?;
-        let blocks =
-            if nix::unistd::geteuid().is_root() { disk.blocks_free() } else { disk.blocks_available() };
-        Some(blocks.saturating_mul(disk.fragment_size()))
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.shared.disk.as_ref()?.free_bytes()
     }
 
     /// Seals the open batch and saves it together with `state`. Without [`Buffering`], blocks while the queue is full.
@@ -266,7 +298,7 @@ impl Spool {
     pub fn seal(&mut self, state: &impl Serialize) -> Result<()> {
         (self.first_mark_at, self.is_overdue) = (None, false);
         let batch = self.open_batch.take().map(|mut open_batch| open_batch.sync()).transpose()?;
-        self.shared.enqueue(to_json(state)?, batch)
+        self.shared.enqueue(SourceState::new(state)?, batch)
     }
 
     /// Seals the open batch, and waits until each command has acknowledged all batches. Returns false if one fails or a
@@ -307,13 +339,12 @@ impl Spool {
         seal_result?;
         let mut queue = self.shared.lock_queue();
         let (pending_batches, pending_rows) = queue.ledger.pending_counts();
+        if let Some(disk) = self.shared.disk.as_ref().filter(|_| pending_batches == 0) {
+            disk.release_reserve();
+        }
         let failures = std::mem::take(&mut queue.failures).into_iter().map(|(_, failure)| failure).collect();
-        Ok(DeliverySummary { failures, pending_batches, pending_rows })
+        Ok(DeliverySummary { failures, pending_batches, pending_rows, loss: queue.ledger.loss })
     }
-}
-
-fn to_json(state: &impl Serialize) -> Result<Value> {
-    serde_json::to_value(state).map_err(|error| Error::InvalidState(error.to_string()))
 }
 
 #[cfg(test)]
@@ -323,7 +354,10 @@ mod tests {
 
     use serde_json::json;
 
+    use serde_json::Value;
+
     use super::*;
+    use crate::Error;
     use crate::pending_counts;
     use crate::queue::STOP_POLL_INTERVAL;
 

@@ -18,14 +18,16 @@
 mod atomic;
 mod atomic_file;
 mod lock;
+mod quarantine;
 mod root;
 mod versioned;
 
 pub use atomic::{Attributes, Durability, remove, replace, replace_link, replace_with, sync_directory};
 pub use atomic_file::AtomicFile;
 pub use lock::Lock;
+pub use quarantine::{expired_quarantine, quarantine};
 pub use root::{resolve_in_root, resolve_in_root_no_follow};
-pub use versioned::{MAX_STATE_BYTES, read_versioned, unsupported_version, write_state};
+pub use versioned::{MAX_STATE_BYTES, read_versioned, unsupported_version, write_state, write_state_json};
 
 use std::fs::File;
 use std::io::{self, Read};

@@ -27,7 +27,14 @@ pub fn read_versioned(path: &Path, max_version: u64) -> Result<Vec<u8>> {
 /// # Errors
 /// Fails if the file cannot be written, or would be larger than [`MAX_STATE_BYTES`]. The old one then stays.
 pub fn write_state(path: &Path, state: &impl Serialize) -> Result<()> {
-    let mut line = serde_json::to_vec(state).map_err(io::Error::from).with_path(path)?;
+    write_state_json(path, serde_json::to_vec(state).map_err(io::Error::from).with_path(path)?)
+}
+
+/// Like [`write_state`], for a state that is already encoded.
+///
+/// # Errors
+/// As [`write_state`].
+pub fn write_state_json(path: &Path, mut line: Vec<u8>) -> Result<()> {
     line.push(b'\n');
     if line.len() as u64 > MAX_STATE_BYTES {
         return Err(Error::TooLarge { path: path.to_owned(), limit_bytes: MAX_STATE_BYTES });

@@ -28,6 +28,9 @@
 //! So is status 401 for five minutes after an outage: a server that starts does not know its users yet.
 //! Meanwhile nothing more is read. After `--retry-timeout` without progress the status is 3.
 //!
+//! Under the `--into` of a source that follows logs, and with `--spool`, a refused login or certificate is an outage
+//! too: the status is 3, and the source keeps the batch and tries again.
+//!
 //! Requests that are too large (413) or take too long are halved. With several nodes in `--url`, the next one
 //! takes over when a node fails.
 //!

@@ -177,7 +177,10 @@ impl Shipper {
     /// Waits for one bulk request and records its outcome. Returns false if no request is in flight.
     fn complete_request(&mut self) -> cli::Result<bool> {
         let Some((mut bulk, result)) = self.workers.wait()? else { return Ok(false) };
-        let delivery_report = result.context(format_args!("{SEND_CONTEXT} to {}", self.server))?;
+        let delivery_report = result.context(format_args!("{SEND_CONTEXT} to {}", self.server));
+        // A refused login or certificate is repaired on the server, so the source should keep reading meanwhile.
+        let delivery_report =
+            delivery_report.map_err(|error| if cli::is_unattended() { error.retryable() } else { error })?;
         self.counts.created += delivery_report.created;
         self.counts.duplicates += delivery_report.duplicates;
         self.counts.in_failure_store += delivery_report.in_failure_store;

@@ -34,6 +34,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         }
         lock => lock.context("locked: locking the spool")?,
     };
+    batch_options::load_or_reset(Some(path), 1, || Ok(Some(())))?;
     let state = json!({"version": 1});
     let settings = SpoolSettings {
         commands: vec![command_without_spool()?],
@@ -65,6 +66,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
             |spool: &Spool| lines.input().is_ready() && (spool.has_capacity() || spool.is_disk_full());
         while !can_read(&spool) && spool.is_open() && !stop.sleep(POLL_INTERVAL) {
             spool.seal_if_due(&state).context(SPOOL_CONTEXT)?;
+            batch_options::take_loss(&mut spool);
         }
         // The source cannot repeat its events: after a failed delivery, those that it has ready are spooled.
         let can_continue =

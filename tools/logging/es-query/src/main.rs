@@ -110,6 +110,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limits = RunContext::with_timeout(*args.timeout)?;
     let client = args.server.client(&limits)?;
     warn_about_level(args.query.as_deref().unwrap_or_default());
+    warn_about_range(args.query.as_deref().unwrap_or_default());
     match args.expect {
         Some(expect) => wait_for_count(args, expect, &client, &limits),
         None => print_documents(args, &client, out),
@@ -131,6 +132,19 @@ fn warn_about_level(query: &str) {
             let message = format!("log-parse writes the level {level} as {name}");
             cli::warn_with_hint(message, format!("search for log.level:({level} OR {name})"));
         }
+    }
+}
+
+/// Warns about a range in `app`. The server compares a flattened field as text, and finds nothing for an open range.
+fn warn_about_range(query: &str) {
+    let mut terms = query.split([' ', '(', ')']).filter_map(|term| term.split_once(':'));
+    if let Some((field, _)) =
+        terms.find(|(field, value)| field.starts_with("app.") && value.starts_with(['<', '>', '[', '{']))
+    {
+        cli::warn_with_hint(
+            format!("{field} is compared as text, unless the stream gives it a type"),
+            "filter the output with jq, or add the field to `fields` of es-setup(1)",
+        );
     }
 }
 

@@ -102,6 +102,7 @@ fn write_metrics(args: &Args, sink: &Sink, refused: u64) -> cli::Result<()> {
     let counts = sink.counts;
     args.metrics.write(&[
         ("fluent_in_events_total", "Events received.", counts.events as f64),
+        ("fluent_in_lost_events_total", "Events in damaged or missing batches.", counts.lost_events as f64),
         ("fluent_in_chunks_total", "Chunks received.", counts.chunks as f64),
         ("fluent_in_duplicate_chunks_total", "Repeated chunks.", counts.duplicate_chunks as f64),
         (

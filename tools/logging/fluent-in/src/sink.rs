@@ -36,6 +36,7 @@ pub(crate) struct Counts {
     pub(crate) chunks: u64,
     pub(crate) events: u64,
     /// Number of chunks that had been received before. `duplicate_events` counts the events in them.
+    pub(crate) lost_events: u64,
     pub(crate) duplicate_chunks: u64,
     pub(crate) duplicate_events: u64,
 }
@@ -54,7 +55,10 @@ impl<'a> Sink<'a> {
         let (mut recent_chunks, mut spool, mut state_lock) = (RecentChunks::default(), None, None);
         if let Some(path) = &args.state {
             let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-            recent_chunks = load_state(path)?;
+            recent_chunks =
+                batch_options::load_or_reset(Some(path), STATE_VERSION, || load_state(path).map(Some))?
+                    .0
+                    .unwrap_or_default();
             spool = args.into.open((path, &lock), &State::new(&recent_chunks), stop, true)?;
             state_lock = Some(lock);
         }
@@ -119,6 +123,7 @@ impl<'a> Sink<'a> {
     /// Lets the spool deliver a partial batch while the input is idle.
     pub(crate) fn tick(&mut self) -> cli::Result<()> {
         let Some(spool) = self.spool.as_mut().filter(|spool| !spool.is_disk_full()) else { return Ok(()) };
+        self.counts.lost_events += batch_options::take_loss(spool).map_or(0, |loss| loss.rows);
         spool.seal_if_due(&State::new(&self.recent_chunks)).map(drop).context(SPOOL_CONTEXT)
     }
 

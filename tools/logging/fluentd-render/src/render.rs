@@ -114,7 +114,12 @@ mod tests {
     fn references_the_password_only_through_the_secret() {
         for engine in ENGINES {
             let manifest_text = render_manifests(&setup(engine, &["--secret-name", "es"])).unwrap();
-            assert!(manifest_text.contains("valueFrom: {secretKeyRef: {name: es, key: password}}"));
+            let reference = if engine == "bareplane" {
+                "secretName: es"
+            } else {
+                "secretKeyRef: {name: es, key: password}"
+            };
+            assert!(manifest_text.contains(reference), "{engine}");
             let without_secret = render_manifests(&setup(engine, &[])).unwrap();
             assert!(!without_secret.contains("LOGS_PASSWORD"), "{engine}");
         }

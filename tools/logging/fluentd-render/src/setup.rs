@@ -147,9 +147,9 @@ impl Setup {
             ship_command += &format!(" --ca-file {config_directory}/ca.crt");
         }
         if is_token {
-            ship_command += " --token env:LOGS_PASSWORD";
+            ship_command += " --token file:/login/password";
         } else if secret.is_some() {
-            ship_command += " --user \"$LOGS_USER\" --password env:LOGS_PASSWORD";
+            ship_command += " --user \"$LOGS_USER\" --password file:/login/password";
         }
         Ok(Self {
             engine,
@@ -264,6 +264,12 @@ fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli:
     Ok(match (options.image.clone().or(documented), engine, platform.endpoints.registries.first()) {
         (Some(image), ..) => image,
         (None, Engine::Fluentd, _) => {
+            if platform.logging.as_ref().is_some_and(|logging| logging.kind == "opensearch") {
+                cli::warn_with_hint(
+                    "this shipper cannot work: the Elasticsearch client in Fluentd's image refuses OpenSearch",
+                    "use --engine bareplane or --engine fluent-bit",
+                );
+            }
             "docker.io/fluent/fluentd-kubernetes-daemonset:v1.19-debian-elasticsearch8-1".to_owned()
         }
         (None, Engine::FluentBit, _) => "docker.io/fluent/fluent-bit:5.0.9".to_owned(),

@@ -11,7 +11,7 @@
             - name: LOGS_USER
               valueFrom: {secretKeyRef: {name: {{ secret }}, key: username}}
 {% endif %}
-{% if secret %}
+{% if secret and engine != "bareplane" %}
             - name: LOGS_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ secret }}, key: password}}
 {% endif %}
@@ -21,6 +21,10 @@
             - {name: volatile-logs, mountPath: /run/log, readOnly: true}
 {% endif %}
             - {name: state, mountPath: /state}
+{% if secret and engine == "bareplane" %}
+            # Unlike a variable, a file follows its Secret, so a new password needs no restart.
+            - {name: login, mountPath: /login, readOnly: true}
+{% endif %}
 {% if files %}
             - {name: configuration, mountPath: {{ etc }}, readOnly: true}
 {% endif %}

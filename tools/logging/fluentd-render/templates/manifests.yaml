@@ -87,6 +87,10 @@ spec:
         # The read positions and unsent events outlive the pod.
         - name: state
           hostPath: {path: /var/lib/node-logs, type: DirectoryOrCreate}
+{% if secret and engine == "bareplane" %}
+        - name: login
+          secret: {secretName: {{ secret }}, defaultMode: 256}
+{% endif %}
 {% if files %}
         - name: configuration
           configMap: {name: node-logs}

@@ -57,6 +57,23 @@ pub(crate) fn directory(args: &Args) -> Option<PathBuf> {
     volatile.filter(|volatile| last_write(volatile) > last_write(given)).or_else(|| Some(given.clone()))
 }
 
+/// Returns the modification times of the journal's active files and of their directories. journald writes through a
+/// memory map, but then truncates the file to its size, so that readers notice.
+pub(crate) fn modification_times(args: &Args) -> Vec<std::time::SystemTime> {
+    let entries =
+        |directory: &Path| directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    // The names of archived files have an `@`.
+    let is_active =
+        |path: &PathBuf| path.file_name().is_some_and(|name| !name.as_encoded_bytes().contains(&b'@'));
+    let roots = directory(args)
+        .map_or_else(|| vec!["/var/log/journal".into(), "/run/log/journal".into()], |root| vec![root]);
+    let paths = roots
+        .iter()
+        .flat_map(|root| entries(root))
+        .flat_map(|child| entries(&child).filter(is_active).chain([child]));
+    paths.filter_map(|path| path.metadata().ok()?.modified().ok()).collect()
+}
+
 impl Journal {
     pub(crate) fn open(args: &Args, start: &Start, stop: &process::StopSignal) -> cli::Result<Self> {
         let mut arguments: Vec<OsString> = vec!["--output=export".into(), "--no-pager".into()];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use batch_options::Sink;
 use cli::{Answer, Context, Error};
@@ -16,6 +16,8 @@ use crate::{Args, Until};
 
 /// Pause between two runs of journalctl.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The same, while the files of the journal seem unchanged.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// Interval between writes of the metrics file.
 const METRICS_INTERVAL: Duration = Duration::from_secs(15);
 /// Events are buffered up to this size before they are written.
@@ -31,6 +33,8 @@ pub(crate) struct Tailer<'a> {
     logged_warnings: BTreeSet<String>,
     /// Whether journalctl has succeeded at least once.
     has_succeeded: bool,
+    /// The time of the last complete poll, and the modification times of the journal before it.
+    last_poll: Option<(Instant, Vec<SystemTime>)>,
     stop: Arc<StopSignal>,
 }
 
@@ -48,7 +52,15 @@ impl<'a> Tailer<'a> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().context("locked: locking the state")?;
-        let position: Position = args.state.load_unlocked(STATE_VERSION)?.unwrap_or_default();
+        let unattended_path = args.state.path().filter(|_| args.into.is_enabled() && args.until.is_none());
+        let (position, was_damaged) =
+            batch_options::load_or_reset(unattended_path, STATE_VERSION.into(), || {
+                args.state.load_unlocked(STATE_VERSION)
+            })?;
+        let mut position: Position = position.unwrap_or_default();
+        if was_damaged {
+            position.last_loss.add(0);
+        }
         let (state_file, state) = (args.state.path().zip(lock), StateContent::new(&position));
         let sink = Sink::open(
             &args.into,
@@ -63,7 +75,8 @@ impl<'a> Tailer<'a> {
             args,
             position,
             sink,
-            counts: Counts::default(),
+            counts: Counts { unknown_gaps: was_damaged.into(), ..Counts::default() },
+            last_poll: None,
             unmatched_units: args.units.iter().map(String::as_str).collect(),
             logged_warnings: BTreeSet::new(),
             has_succeeded: false,
@@ -101,9 +114,14 @@ impl<'a> Tailer<'a> {
                     );
                     false
                 }
-                None if self.sink.has_capacity() => self.poll()?,
+                None if self.sink.has_capacity() => self.poll_if_changed()?,
                 None => false,
             };
+            if let Some(loss) = self.sink.take_loss() {
+                self.counts.missing += loss.rows;
+                self.counts.unknown_gaps += u64::from(loss.rows == 0);
+                self.position.last_loss.add(loss.rows);
+            }
             self.sink.report_pause();
             if metrics_written_at.is_none_or(|written_at| written_at.elapsed() >= METRICS_INTERVAL) {
                 self.write_metrics().unwrap_or_else(|error| cli::warn(error.to_string()));
@@ -129,6 +147,18 @@ impl<'a> Tailer<'a> {
         let state = StateContent::new(&self.position);
         self.sink.checkpoint(&state)?;
         self.sink.flush(&state)
+    }
+
+    fn poll_if_changed(&mut self) -> cli::Result<bool> {
+        let times = journal::modification_times(self.args);
+        let is_current =
+            |(polled_at, seen): &(Instant, _)| polled_at.elapsed() < IDLE_POLL_INTERVAL && *seen == times;
+        if !times.is_empty() && self.last_poll.as_ref().is_some_and(is_current) {
+            return Ok(true);
+        }
+        let has_read_all = self.poll()?;
+        self.last_poll = has_read_all.then(|| (Instant::now(), times));
+        Ok(has_read_all)
     }
 
     /// Delivers the entries that were added since the last poll. Returns false if it stopped before their end.
@@ -344,6 +374,11 @@ impl<'a> Tailer<'a> {
                 self.counts.missing as f64,
             ),
             ("journal_tail_last_timestamp_seconds", "Time of the last entry.", last_entry_us as f64 / 1e6),
+            (
+                "journal_tail_delivery_failures",
+                "Deliveries that have failed in a row.",
+                self.sink.failure_count().into(),
+            ),
             ("journal_tail_spool_bytes", "Bytes that wait for --into.", self.sink.pending_bytes() as f64),
             (
                 "journal_tail_spool_full",

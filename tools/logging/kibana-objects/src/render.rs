@@ -1,7 +1,7 @@
 //! Renders the saved objects of a document.
 //!
-//! The objects have the format of Kibana 7.10, from which `OpenSearch` Dashboards was forked. All later
-//! versions of both accept this format and migrate it on import.
+//! The objects have the format of Kibana 7.10, from which `OpenSearch` Dashboards was forked. Both migrate
+//! it on import. Kibana promises that only up to the next major version, 8.
 
 use cli::Duration;
 use serde_json::{Value, json};

@@ -76,7 +76,16 @@ pub(crate) struct CachedPod {
 
 impl PodCache {
     pub(crate) fn new(args: &Args) -> Result<Self> {
-        let mut cached: CachedPods = args.state.load_unlocked(STATE_VERSION)?.unwrap_or_default();
+        let is_unattended = args.watch_only || cli::is_unattended();
+        let mut cached: CachedPods = match (args.state.load_unlocked(STATE_VERSION), args.state.path()) {
+            (Err(error), Some(path)) if is_unattended => {
+                // Another run that shares the file may be faster.
+                cli::quarantine_state(path, STATE_VERSION.into(), error)
+                    .unwrap_or_else(|error| cli::warn(error.to_string()));
+                args.state.load_unlocked(STATE_VERSION)?.unwrap_or_default()
+            }
+            (saved, _) => saved?.unwrap_or_default(),
+        };
         let selection = (args.node.clone(), args.labels.clone());
         let is_other_selection = cached.selection.as_ref().is_some_and(|saved| *saved != selection);
         // After the clock was set back, the age of the cache is unknown.
@@ -204,7 +213,12 @@ impl PodCache {
             self.cached.pods.entry(uid).or_insert(pod);
         }
         self.forget_deleted_pods(self.cached.refreshed_at);
-        self.state.save(STATE_VERSION, &self.cached)
+        match self.state.save(STATE_VERSION, &self.cached) {
+            // On a full disk, the delivery of this batch is what makes room.
+            Err(error) if cli::is_unattended() => self.warn_once("state", error.to_string()),
+            result => result?,
+        }
+        Ok(())
     }
 
     pub(crate) fn warn_once(&mut self, kind: &str, message: String) {

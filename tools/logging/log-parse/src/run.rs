@@ -23,7 +23,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut parser = new_parser(args)?;
     let checkpoint = match (&args.checkpoint, BatchId::current()?) {
         (Some(path), Some(batch)) => {
-            let (checkpoint, saved_state) = BatchState::open(path, &batch)?;
+            let (checkpoint, saved_state) = BatchState::open_or_reset(path, &batch)?;
             if let Some(saved_state) = saved_state {
                 warn_about_former_levels(&String::from_utf8_lossy(&saved_state));
                 parser.restore(

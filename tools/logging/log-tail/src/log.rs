@@ -57,6 +57,9 @@ pub(crate) struct Log {
     /// The error of the last read, which does not stop the other logs.
     #[serde(skip)]
     pub(crate) read_error: Option<io::Error>,
+    /// The bytes that were read since the window of the spool was last open.
+    #[serde(skip)]
+    pub(crate) bytes_past_window: u64,
 }
 
 /// Settings for one scan of a log's files.
@@ -98,6 +101,7 @@ impl Log {
             schemes: Vec::new(),
             losses: Losses::default(),
             read_error: None,
+            bytes_past_window: 0,
         }
     }
 
@@ -139,6 +143,16 @@ impl Log {
         for file in files {
             match index_of(file).map(|index| &mut self.segments[index]) {
                 Some(segment) if segment.is_tracking(&file.inode) => {
+                    // The active file stays open, so that new lines are noticed without a scan.
+                    if segment.file.is_none() && file.age == Age::Current && file.inode.bytes == segment.bytes
+                    {
+                        let is_same = |opened: &File| {
+                            opened
+                                .metadata()
+                                .is_ok_and(|metadata| segment.is_same_file(&Inode::from_metadata(&metadata)))
+                        };
+                        segment.file = File::open(&file.path).ok().filter(is_same);
+                    }
                     segment.update_location(file.path.clone(), file.inode);
                 }
                 _ => unmatched_files.push(file),
@@ -178,16 +192,38 @@ impl Log {
                 _ => {}
             }
         }
-        if let Some(current) =
-            self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path))
+        if let Some(current) = self.segments.iter().rfind(|segment| segment.name.as_ref() == Some(&self.path))
         {
             self.current_id.clone_from(&current.id);
-            if container::is_container_log(&self.path) {
-                self.losses.changed_files += u64::from(current.update_completeness());
-            }
         }
+        self.losses.changed_files += u64::from(self.update_completeness());
         self.release_files(options);
         std::mem::take(&mut self.losses)
+    }
+
+    /// Checks whether the container that writes this log has ended, and returns whether that has changed.
+    pub(crate) fn update_completeness(&mut self) -> bool {
+        let current = self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path));
+        container::is_container_log(&self.path) && current.is_some_and(Segment::update_completeness)
+    }
+
+    /// Whether scans must go on without an event, because a file is missing or about to be given up.
+    pub(crate) fn needs_scans(&self) -> bool {
+        let is_pending =
+            |segment: &Segment| segment.name.is_none() && !(segment.is_finished() && segment.is_gone);
+        self.segments.iter().any(is_pending)
+            || self.is_active && self.segments.iter().all(Segment::is_finished)
+    }
+
+    /// Closes the oldest deleted file that has unread bytes, and returns their number.
+    pub(crate) fn drop_deleted_file(&mut self) -> u64 {
+        let is_held = |segment: &&mut Segment| {
+            segment.name.is_none() && segment.file.is_some() && segment.unread_bytes() > 0
+        };
+        self.segments.iter_mut().find(is_held).map_or(0, |segment| {
+            segment.file = None;
+            segment.discard_unread()
+        })
     }
 
     /// Returns the seed of the ID for a new segment in `file`. If the file was truncated or rewritten while it
@@ -287,17 +323,19 @@ impl Log {
     }
 
     /// Passes new lines to `emit`. Returns true if there may be more, or if a scan is needed first. With
-    /// `flush_partial`, an unterminated last line is included.
+    /// `flush_partial`, an unterminated last line is included. The turn ends once `max_bytes` are reached.
     pub(crate) fn read_new_lines(
         &mut self,
         buffer: &mut Vec<u8>,
         flush_partial: bool,
+        max_bytes: u64,
         emit: &mut impl FnMut(LogLines, &[u8]) -> cli::Result<()>,
     ) -> cli::Result<bool> {
         self.measure();
+        let max_bytes = max_bytes.clamp(1, MAX_BYTES_PER_TURN);
         let (mut index, mut emitted_bytes) = (0, 0);
         let newest_with_data = self.segments.iter().rposition(|segment| segment.bytes > 0);
-        while index < self.segments.len() && emitted_bytes < MAX_BYTES_PER_TURN {
+        while index < self.segments.len() && emitted_bytes < max_bytes {
             let has_newer_data = Some(index) < newest_with_data;
             let segment = &mut self.segments[index];
             let is_complete = flush_partial
@@ -335,7 +373,7 @@ impl Log {
                 }
             }
         }
-        Ok(emitted_bytes >= MAX_BYTES_PER_TURN)
+        Ok(emitted_bytes >= max_bytes)
     }
 
     /// Returns a `quiet` record, once, when no line has arrived for the duration `after`.

@@ -58,6 +58,14 @@
 //! open, up to `--max-deleted-bytes` unread bytes in all, and go into the spool before log-tail ends. Lines that
 //! are lost are counted, and the status is 1. `--metrics` has the last loss also after a restart.
 //!
+//! A noisy log costs the others nothing. If deleted files pass their limit, the log that has the most loses its
+//! oldest. If the pipeline works but is too slow, that log's backlog waits in its own files rather than in the spool,
+//! until deleted files take half of their limit.
+//!
+//! Without `--until`, a damaged batch or state is renamed to `NAME.damaged` and counted as lost, and so is a missing
+//! batch. Without its state, log-tail reads all files again; efk-ship stores no line twice. `STATE.reserve` holds
+//! 768 KiB, with which the spool drains after something else has filled the disk.
+//!
 //! Without `--into` a line is done when the reader has taken it from the pipe.
 //!
 //! With `copytruncate` rotation, lines written between copying and truncating are lost. Each truncation
@@ -76,6 +84,7 @@ mod container;
 mod directories;
 mod discovery;
 mod encoding;
+mod fairness;
 mod log;
 mod names;
 mod patterns;

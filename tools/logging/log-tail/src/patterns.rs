@@ -27,13 +27,15 @@ pub(crate) struct Selection {
 impl Selection {
     /// Returns the logs that a pattern finds, without the rotated files of other matches. Wildcards match
     /// within a name, and `**` matches directories. Unreadable directories and matches are passed to `on_error`.
+    /// `on_visit` gets each directory before it is read, with the pattern of the names that matter in it.
     pub(crate) fn find_logs(
         &self,
         pattern: &str,
+        on_visit: &mut impl FnMut(&Path, &str),
         on_error: &mut impl FnMut(&Path, &io::Error),
     ) -> Vec<PathBuf> {
         let has_wildcard = wildcard::is_pattern(pattern);
-        let paths: BTreeSet<_> = expand(pattern, on_error)
+        let paths: BTreeSet<_> = expand(pattern, on_visit, on_error)
             .into_iter()
             .filter(|path| !self.excludes(path) && (is_readable_match(path, on_error) || !has_wildcard))
             .map(resolve)
@@ -88,13 +90,18 @@ fn components(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|component| !component.is_empty() && *component != ".")
 }
 
-fn expand(pattern: &str, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<PathBuf> {
+fn expand(
+    pattern: &str,
+    on_visit: &mut impl FnMut(&Path, &str),
+    on_error: &mut impl FnMut(&Path, &io::Error),
+) -> Vec<PathBuf> {
     let mut paths = vec![PathBuf::from(if pattern.starts_with('/') { "/" } else { "." })];
     for component in components(pattern) {
         let mut next_paths = Vec::new();
         for base in paths {
+            on_visit(&base, component);
             if component == "**" {
-                collect_directories(base, &mut next_paths, on_error);
+                collect_directories(base, &mut next_paths, on_visit, on_error);
             } else if wildcard::is_pattern(component) {
                 let names = entry_names(&base, on_error)
                     .into_iter()
@@ -124,12 +131,14 @@ fn matches_path(pattern: &[&str], path: &[&str]) -> bool {
 fn collect_directories(
     directory: PathBuf,
     out: &mut Vec<PathBuf>,
+    on_visit: &mut impl FnMut(&Path, &str),
     on_error: &mut impl FnMut(&Path, &io::Error),
 ) {
     for name in entry_names(&directory, on_error) {
         let child = directory.join(name);
         if fs::symlink_metadata(&child).is_ok_and(|metadata| metadata.is_dir()) {
-            collect_directories(child, out, on_error);
+            on_visit(&child, "*");
+            collect_directories(child, out, on_visit, on_error);
         }
     }
     out.push(directory);
@@ -186,7 +195,9 @@ mod tests {
         }
         std::os::unix::fs::symlink(path("pods/a/web/0.log"), path("linked.log")).unwrap();
         let find = |pattern: &str| {
-            excluding(&[]).find_logs(&path(pattern).display().to_string(), &mut |_, _| panic!("refused"))
+            excluding(&[]).find_logs(&path(pattern).display().to_string(), &mut |_, _| (), &mut |_, _| {
+                panic!("refused")
+            })
         };
         assert_eq!(find("pods/*/*/*.log*"), [path("pods/a/web/0.log")]);
         assert_eq!(find("**/?.log"), [path("pods/a/web/0.log")]);

@@ -1,29 +1,29 @@
 //! The main loop: scans for log files, reads new lines, and writes them to the sink.
 
+mod scan;
+
 use std::collections::{BTreeSet, HashSet};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use batch_options::Sink;
+use batch_options::{Sink, Spool};
 use cli::{Answer, Context};
 use logging_records::LogLines;
 use process::StopSignal;
+use rustix::fs::inotify::ReadFlags;
 
-use crate::directories::Directories;
-use crate::log::{Log, Losses, ScanOptions};
-use crate::scanner::{OpenedFile, SCAN_INTERVAL, Scanner};
+use crate::log::{Log, Losses};
+use crate::scanner::{SCAN_INTERVAL, Scanner};
 use crate::state::{self, State};
 use crate::watcher::Watcher;
-use crate::{Args, StartAt, Until, discovery, patterns};
+use crate::{Args, StartAt, Until, fairness, patterns};
 
 /// Pause after a read, so that lines that arrive one by one are read together.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
 /// Idle time after which a `quiet` record signals that a log's last multi-line event is complete.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(3);
-const NO_MATCH_MESSAGE: &str = "no file matches yet";
 /// Interval between writes of the metrics file.
 const METRICS_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -44,6 +44,19 @@ pub(crate) struct Tailer<'a> {
     stop: Arc<StopSignal>,
     /// Whether the next scan skips the existing content. Set only for the first scan with `--from end`.
     from_end: bool,
+    /// Whether all logs are those of containers, which are only appended to and renamed.
+    has_only_containers: bool,
+    /// Whether something may change, or may have changed, that only a scan finds.
+    needs_scan: bool,
+}
+
+/// What a pass over the logs has left unread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Backlog {
+    None,
+    /// Lines that wait for room in the spool.
+    Deferred,
+    Ready,
 }
 
 #[derive(Default)]
@@ -69,7 +82,9 @@ fn write_lines(sink: &mut Sink, counts: &mut Counts, header: &LogLines, lines: &
 impl<'a> Tailer<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-        let (lock, saved_state) = args.state.as_deref().map(state::open).transpose()?.unzip();
+        let is_unattended = args.into.is_enabled() && args.until.is_none();
+        let (lock, saved_state) =
+            args.state.as_deref().map(|path| state::open(path, is_unattended)).transpose()?.unzip();
         let saved_state = saved_state.flatten();
         let from_end = args.from == StartAt::End && saved_state.is_none();
         let mut state = saved_state.unwrap_or_default();
@@ -97,6 +112,8 @@ impl<'a> Tailer<'a> {
             scanner: Arc::default(),
             stop,
             from_end,
+            has_only_containers: false,
+            needs_scan: false,
         })
     }
 
@@ -130,19 +147,29 @@ impl<'a> Tailer<'a> {
             .start(self.args.selection.clone(), known_inodes, &self.stop)
             .context("watching folders")?;
         let (mut scanned_at, mut metrics_written_at) = (Some(Instant::now()), Instant::now());
-        let (mut buffer, mut is_last) = (Vec::new(), false);
+        let (mut buffer, mut is_last, mut events) = (Vec::new(), false, ReadFlags::empty());
         loop {
-            let is_due = scanned_at.is_none_or(|scanned_at| scanned_at.elapsed() >= SCAN_INTERVAL);
+            let is_due =
+                scanned_at.is_none_or(|scanned_at| self.needs_scan && scanned_at.elapsed() >= SCAN_INTERVAL);
             if is_due || self.scanner.has_changed() || self.state.logs.iter().any(Log::was_truncated) {
                 self.scan(is_last);
                 scanned_at = Some(Instant::now());
             }
             // While the sink is full, scanning continues, so that no file is deleted unnoticed.
-            let has_more = if self.sink.has_capacity() {
+            let backlog = if self.sink.has_capacity() {
                 self.read_logs(&mut buffer, flush_partial)?
             } else {
-                self.measure_logs().map(|()| false)?
+                self.measure_logs().map(|()| Backlog::Deferred)?
             };
+            let has_more = backlog == Backlog::Ready;
+            if events.intersects(ReadFlags::OPEN | ReadFlags::CLOSE_WRITE) {
+                events = ReadFlags::empty();
+                self.note_ended_containers();
+            }
+            if let Some(loss) = self.sink.take_loss() {
+                self.losses.bytes += loss.bytes;
+                self.state.last_loss.add(loss.bytes);
+            }
             self.sink.report_pause();
             self.sink.flush(&self.state)?;
             if metrics_written_at.elapsed() >= METRICS_INTERVAL {
@@ -159,26 +186,86 @@ impl<'a> Tailer<'a> {
                 // A rotation may have hidden a file from the last scan, so scan and read once more.
                 (scanned_at, is_last) = (None, true);
             } else if !has_more {
-                self.stop.sleep(COALESCE_DELAY);
-                self.watcher.wait(&self.stop, SCAN_INTERVAL);
+                events = self.wait(backlog);
+                self.needs_scan |= events.contains(ReadFlags::MODIFY) && !self.has_only_containers;
             }
         }
     }
 
-    /// Writes the new lines of each log to the sink. Returns true if there may be more.
-    fn read_logs(&mut self, buffer: &mut Vec<u8>, flush_partial: bool) -> cli::Result<bool> {
-        let (mut has_more, log_count) = (false, self.state.logs.len());
-        let (first_index, time) =
-            (std::mem::take(&mut self.next_log), cli::rfc3339(SystemTime::now()).to_string());
-        for index in (0..log_count).map(|turn| (first_index + turn) % log_count) {
-            has_more |= self.read_log(index, &time, buffer, flush_partial)?;
-            if !self.sink.has_capacity() || !self.sink.is_open() {
-                self.next_log = index + 1;
-                return Ok(true);
+    fn note_ended_containers(&mut self) {
+        for log in &mut self.state.logs {
+            if log.update_completeness() {
+                self.sink.mark_dirty();
             }
         }
-        // An open batch may become due after its log is gone.
-        self.sink.checkpoint(&self.state).map(|()| has_more)
+    }
+
+    /// Waits until the next pass is worthwhile, and returns the kinds of events since the last one.
+    fn wait(&mut self, backlog: Backlog) -> ReadFlags {
+        let until_due = self.sink.spool().and_then(Spool::time_until_due);
+        let (pause, timeout) = match until_due {
+            _ if backlog == Backlog::Deferred && self.sink.has_capacity() => (COALESCE_DELAY, Duration::ZERO),
+            // The lines that are written until the batch is due are read in one pass, and arrive no later for it.
+            Some(until_due) if self.has_only_containers && backlog == Backlog::None => {
+                (until_due.min(SCAN_INTERVAL), Duration::ZERO)
+            }
+            _ => (COALESCE_DELAY, SCAN_INTERVAL),
+        };
+        self.stop.sleep(pause + Duration::from_millis(1));
+        self.watcher.wait(&self.stop, timeout)
+    }
+
+    /// Writes the new lines of each log to the sink.
+    fn read_logs(&mut self, buffer: &mut Vec<u8>, flush_partial: bool) -> cli::Result<Backlog> {
+        let (mut backlog, log_count) = (Backlog::None, self.state.logs.len());
+        let (first_index, time) = (self.next_log, cli::rfc3339(SystemTime::now()).to_string());
+        let at_risk = self.state.logs.iter().map(Log::deleted_bytes).sum::<u64>()
+            > self.args.max_deleted_bytes.bytes / 2;
+        let mut window = self.window();
+        if window > 0 {
+            self.state.logs.iter_mut().for_each(|log| log.bytes_past_window = 0);
+        }
+        for index in (0..log_count).map(|turn| (first_index + turn) % log_count) {
+            if window == 0 && !fairness::may_pass_window(&mut self.state.logs[index], at_risk) {
+                backlog = backlog.max(Backlog::Deferred);
+                continue;
+            }
+            let bytes_before = self.counts.bytes;
+            if self.read_log(index, &time, buffer, flush_partial, window)? {
+                backlog = Backlog::Ready;
+            }
+            if self.counts.bytes == bytes_before {
+                continue;
+            }
+            let is_full = !self.sink.has_capacity() || !self.sink.is_open();
+            if is_full || self.sink.spool().is_some_and(Spool::is_batch_full) {
+                self.sink.checkpoint(&self.state)?;
+            }
+            let was_open = std::mem::replace(&mut window, self.window()) > 0;
+            if is_full || was_open && window == 0 {
+                self.next_log = index + 1;
+            }
+            if is_full {
+                return Ok(Backlog::Ready);
+            }
+        }
+        self.sink.checkpoint(&self.state)?;
+        // Only a delivery opens the window again.
+        if window == 0 && self.sink.spool().is_some_and(Spool::is_idle) {
+            self.sink.save(&self.state)?;
+        }
+        Ok(backlog)
+    }
+
+    /// Returns how many bytes a log may add to the spool, without delaying other logs or filling the disk.
+    fn window(&self) -> u64 {
+        let Some(spool) = self.sink.spool() else { return u64::MAX };
+        let disk_share = spool.free_bytes().map_or(u64::MAX, |free_bytes| free_bytes / 8 + 1);
+        if self.state.logs.len() > 1 && !self.sink.has_failed() {
+            spool.window().min(disk_share)
+        } else {
+            disk_share
+        }
     }
 
     fn read_log(
@@ -187,6 +274,7 @@ impl<'a> Tailer<'a> {
         time: &str,
         buffer: &mut Vec<u8>,
         flush_partial: bool,
+        max_bytes: u64,
     ) -> cli::Result<bool> {
         let (sink, counts, host, log) =
             (&mut self.sink, &mut self.counts, &self.host, &mut self.state.logs[index]);
@@ -198,14 +286,14 @@ impl<'a> Tailer<'a> {
                 lines,
             )
         };
-        let has_more = log.read_new_lines(buffer, flush_partial, &mut emit)?;
+        let has_more = log.read_new_lines(buffer, flush_partial, max_bytes, &mut emit)?;
         if let Some(header) = log.take_quiet_record(QUIET_TIMEOUT).filter(|_| self.args.until.is_none()) {
             emit(header, b"")?;
         }
         if let Some(error) = &log.read_error {
             warn_once(&mut self.logged_warnings, &log.path, error);
         }
-        self.sink.checkpoint(&self.state).map(|()| has_more)
+        Ok(has_more)
     }
 
     /// Saves the sizes of the files while reading pauses, so that a run after a kill can count what is lost.
@@ -223,8 +311,10 @@ impl<'a> Tailer<'a> {
         let (mut buffer, time) = (Vec::new(), cli::rfc3339(SystemTime::now()).to_string());
         for index in (0..self.state.logs.len()).filter(|_| self.args.into.is_enabled()) {
             while self.state.logs[index].deleted_bytes() > 0
-                && self.read_log(index, &time, &mut buffer, false)?
-            {}
+                && self.read_log(index, &time, &mut buffer, false, u64::MAX)?
+            {
+                self.sink.checkpoint(&self.state)?;
+            }
         }
         Ok(())
     }
@@ -252,100 +342,6 @@ impl<'a> Tailer<'a> {
         self.sink.checkpoint(&self.state)
     }
 
-    /// Expands the patterns to find new logs, scans the files of each log, and reports losses.
-    fn scan(&mut self, is_last: bool) {
-        let (logged_warnings, mut unreadable_paths) = (&mut self.logged_warnings, HashSet::new());
-        let mut warn_once = |path: &Path, error: &io::Error| {
-            // A log that does not exist yet, a socket or a device has no lines to miss.
-            if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Unsupported) {
-                unreadable_paths.insert(path.to_owned());
-            }
-            warn_once(logged_warnings, path, error);
-        };
-        let mut matched_paths = BTreeSet::new();
-        // Take the opened files first, so that each is either listed below or deleted.
-        let (mut opened_files, selection) = (self.scanner.take(), &self.args.selection);
-        for pattern in &selection.logs {
-            let log_paths = selection.find_logs(pattern, &mut warn_once);
-            if log_paths.is_empty() {
-                warn_once(Path::new(pattern), &io::Error::new(ErrorKind::NotFound, NO_MATCH_MESSAGE));
-            }
-            matched_paths.extend(log_paths);
-        }
-        // A log that no pattern finds is dropped, unless it was just rotated or moved, or has lines to deliver.
-        self.state
-            .logs
-            .retain(|log| matched_paths.contains(&log.path) || !log.path.exists() || !log.is_settled());
-        // A log may have come and gone since the last scan.
-        let identities: HashSet<_> = self.state.logs.iter().flat_map(Log::identities).collect();
-        let is_new = |file: &OpenedFile| !identities.contains(&file.identity) && is_deleted(&file.file);
-        matched_paths.extend(
-            opened_files.iter().filter(|(_, files)| files.iter().any(is_new)).map(|(log, _)| log.clone()),
-        );
-        let temp_dir = self
-            .args
-            .state
-            .as_deref()
-            .and_then(Path::parent)
-            .filter(|directory| !directory.as_os_str().is_empty());
-        let (host, max_deleted_bytes, from_end) =
-            (&*self.host, self.args.max_deleted_bytes.bytes, self.from_end);
-        let mut options = ScanOptions {
-            host,
-            temp_dir: temp_dir.unwrap_or(Path::new(".")),
-            from_end,
-            max_deleted_bytes,
-            is_last,
-        };
-        let mut directories = Directories::default();
-        let files = discovery::list_files(
-            &mut self.state.logs,
-            &matched_paths,
-            &selection.rotated_dirs,
-            &mut directories,
-            options.temp_dir,
-        );
-        directories.errors.iter().for_each(|(path, error)| warn_once(path, error));
-        for (log, files) in self.state.logs.iter_mut().zip(files) {
-            let Some(files) = files else {
-                matched_paths.remove(&log.path);
-                continue;
-            };
-            if let Some(directory) = log.path.parent() {
-                self.watcher.watch(directory);
-            }
-            let opened = opened_files.remove(&log.path).unwrap_or_default();
-            let losses = log.scan(&files, &options, opened, &mut warn_once);
-            options.max_deleted_bytes = options.max_deleted_bytes.saturating_sub(log.deleted_bytes());
-            if log.is_missing() {
-                warn_once(&log.path, &io::Error::new(ErrorKind::NotFound, NO_MATCH_MESSAGE));
-            }
-            // Save the state, so that later runs do not report the same loss again.
-            if losses != Losses::default() {
-                self.sink.mark_dirty();
-            }
-            if losses.bytes + losses.vanished_files > 0 {
-                self.state.last_loss.add(losses.bytes);
-            }
-            self.losses.bytes += losses.bytes;
-            self.losses.truncations += losses.truncations;
-            self.losses.vanished_files += losses.vanished_files;
-            report_losses(&log.path, losses);
-        }
-        self.unreadable_count = unreadable_paths.len();
-        self.state.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path));
-        if let Some(error) = self.watcher.watch_error.take() {
-            let message = format!("watching folders: {error}; checking them ten times a second instead");
-            if self.logged_warnings.insert(message.clone()) {
-                cli::warn_with_hint(
-                    message,
-                    "sysctl fs.inotify.max_user_watches=1000000 fs.inotify.max_user_instances=1024",
-                );
-            }
-            self.watcher.watch_error = Some(error);
-        }
-    }
-
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn write_metrics(&self) -> cli::Result<()> {
         let unread_bytes: u64 = self.state.logs.iter().map(Log::unread_bytes).sum();
@@ -365,6 +361,11 @@ impl<'a> Tailer<'a> {
                 self.losses.vanished_files as f64,
             ),
             ("log_tail_unreadable_files", "Matches that cannot be read.", self.unreadable_files() as f64),
+            (
+                "log_tail_delivery_failures",
+                "Deliveries that have failed in a row.",
+                self.sink.failure_count().into(),
+            ),
             ("log_tail_spool_bytes", "Bytes that wait for --into.", self.sink.pending_bytes() as f64),
             ("log_tail_spool_full", "1 while reading pauses.", u8::from(!self.sink.has_capacity()).into()),
             (
@@ -385,35 +386,5 @@ fn warn_once(logged_warnings: &mut BTreeSet<String>, path: &Path, error: &io::Er
     let message = format!("reading {}: {error}", path.display());
     if logged_warnings.insert(message.clone()) {
         cli::warn(message);
-    }
-}
-
-fn is_deleted(file: &std::fs::File) -> bool {
-    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
-}
-
-fn report_losses(log: &Path, losses: Losses) {
-    let log = log.display();
-    if losses.bytes > 0 {
-        cli::warn(format!("{log}: {} bytes were deleted before they were read", losses.bytes));
-    }
-    if losses.truncations > 0 {
-        cli::warn_with_hint(
-            format!(
-                "{log}: was truncated: lines written between copy and truncation are lost and cannot be counted"
-            ),
-            "in logrotate, use `create` instead of `copytruncate`",
-        );
-    }
-    if losses.vanished_files > 0 {
-        cli::warn_with_hint(
-            format!("{log}: the file of the last run is gone: lines written to it since then may be lost"),
-            "if rotated files are kept in another folder, name it with --rotated-dir",
-        );
-    }
-    if losses.replaced_files > 0 {
-        cli::warn(format!(
-            "{log}: is a new file that starts like the old one; continuing where that one ended"
-        ));
     }
 }

@@ -17,10 +17,12 @@ use crate::directories::{Directories, ListedFile};
 use crate::names::Age;
 use crate::patterns::Selection;
 use crate::segment::Inode;
-use crate::watcher::Watcher;
+use crate::watcher::{ANY_NAME, Watcher};
 
-/// Interval between directory scans, even if inotify reports no change.
+/// Interval between directory scans while inotify may not report a change.
 pub(crate) const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between the other scans, which find what makes no event, such as a new mount.
+const IDLE_SCAN_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(crate) struct OpenedFile {
@@ -49,15 +51,14 @@ impl Scanner {
         thread::Builder::new().name("scanner".to_owned()).spawn(move || {
             while !stop.is_requested() {
                 thread_scanner.scan(&selection, &mut known_inodes, &mut watcher);
-                if watcher.wait(&stop, SCAN_INTERVAL) {
-                    thread_scanner.has_changes.store(true, Ordering::Release);
-                }
+                thread_scanner.has_changes.store(true, Ordering::Release);
+                watcher.wait(&stop, if watcher.has_blind_spots { SCAN_INTERVAL } else { IDLE_SCAN_INTERVAL });
             }
         })?;
         Ok(())
     }
 
-    /// Whether a file was created, deleted or renamed since the last call.
+    /// Whether a file may have been created, deleted or renamed since the last call.
     pub(crate) fn has_changed(&self) -> bool {
         self.has_changes.swap(false, Ordering::AcqRel)
     }
@@ -73,10 +74,15 @@ impl Scanner {
 
     fn scan(&self, selection: &Selection, known_inodes: &mut HashSet<Inode>, watcher: &mut Watcher) {
         // Errors are ignored here, because the main loop reports them.
-        let logs = selection.logs.iter().flat_map(|pattern| selection.find_logs(pattern, &mut |_, _| ()));
+        let mut watch = |directory: &Path, names: &str| watcher.watch(directory, names);
+        let logs: Vec<_> = selection
+            .logs
+            .iter()
+            .flat_map(|pattern| selection.find_logs(pattern, &mut watch, &mut |_, _| ()))
+            .collect();
         let (mut present_inodes, mut directories) = (HashSet::new(), Directories::default());
         for log in logs {
-            watcher.watch(log.parent().unwrap_or(Path::new("/")));
+            watcher.watch(log.parent().unwrap_or(Path::new("/")), ANY_NAME);
             for ListedFile { age, path, inode, .. } in
                 directories.files_of(&log, &selection.rotated_dirs, &[])
             {

@@ -218,6 +218,7 @@ impl Segment {
         bytes: u64,
         inode: Inode,
         name: Option<PathBuf>,
+        is_current: bool,
     ) -> io::Result<u64> {
         let lost_bytes = self.bytes.saturating_sub(bytes.max(self.position.offset));
         if bytes < self.position.offset {
@@ -225,7 +226,7 @@ impl Segment {
         }
         (self.bytes, self.inode, self.is_rewritten) = (bytes, inode, false);
         self.set_found(name);
-        self.file = (self.unread_bytes() > 0).then_some(file);
+        self.file = (is_current || self.unread_bytes() > 0).then_some(file);
         Ok(lost_bytes)
     }
 

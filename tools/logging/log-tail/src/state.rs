@@ -27,17 +27,27 @@ impl Default for State {
     }
 }
 
-/// Locks the state file against concurrent runs. Also returns its content, if it exists.
-pub(crate) fn open(path: &Path) -> cli::Result<(files::Lock, Option<State>)> {
+/// Locks the state file against concurrent runs. Also returns its content, if it exists. If the run `is_unattended`,
+/// a damaged state is replaced by one that records a loss, and from which all logs are read again.
+pub(crate) fn open(path: &Path, is_unattended: bool) -> cli::Result<(files::Lock, Option<State>)> {
     let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
+    let (mut state, was_damaged) =
+        batch_options::load_or_reset(is_unattended.then_some(path), STATE_VERSION, || load(path))?;
+    if was_damaged {
+        state.insert(State::default()).last_loss.add(0);
+    }
+    Ok((lock, state))
+}
+
+fn load(path: &Path) -> cli::Result<Option<State>> {
     let context = format!("reading {}", path.display());
     if !path.try_exists().context(&context)? {
-        return Ok((lock, None));
+        return Ok(None);
     }
     let state_json = files::read_versioned(path, STATE_VERSION).context("reading the state")?;
     let state: State = serde_json::from_slice(&state_json).map_err(|error| {
         Error::invalid(&context, format!("not a state file of log-tail: {error}"))
             .hint("use another file to start over")
     })?;
-    Ok((lock, Some(State { version: STATE_VERSION, ..state })))
+    Ok(Some(State { version: STATE_VERSION, ..state }))
 }

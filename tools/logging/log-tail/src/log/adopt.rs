@@ -63,7 +63,7 @@ impl<'a> FileScan<'a> {
         let rank = |segment: &Segment| (segment.is_same_file(&inode), segment.position.offset);
         if let Some(index) = candidates.rev().max_by_key(|index| rank(&segments[*index])) {
             self.log.losses.replaced_files += u64::from(is_current && !segments[index].is_same_file(&inode));
-            self.log.losses.bytes += segments[index].resume_in(file, bytes, inode, name)?;
+            self.log.losses.bytes += segments[index].resume_in(file, bytes, inode, name, is_current)?;
             self.current = if is_current { Some(index) } else { self.current };
             return Ok(());
         }

@@ -36,7 +36,7 @@ fn read_all_lines(log: &mut Log) -> String {
         log_text += str::from_utf8(lines).unwrap();
         Ok(())
     };
-    while log.read_new_lines(&mut Vec::new(), false, &mut emit).unwrap() {}
+    while log.read_new_lines(&mut Vec::new(), false, u64::MAX, &mut emit).unwrap() {}
     log_text
 }
 
