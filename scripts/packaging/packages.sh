@@ -4,7 +4,7 @@
 # ARCH names another Debian architecture than this machine's. The commands for it are in BAREPLANE_CROSS_BIN, or are
 # cross-compiled. Those of this machine are needed too, since they generate the completions.
 
-ALL_PACKAGES=(bareplane-{common,ha,cluster,monitoring,logging,streaming,images,delivery,base-image})
+ALL_PACKAGES=(bareplane-{common,ha,cluster,backup,monitoring,logging,streaming,images,delivery,base-image})
 SELECTED_PACKAGES=()
 NATIVE_ARCH=$(dpkg --print-architecture 2>/dev/null || uname -m)
 ARCH=${ARCH:-$NATIVE_ARCH}

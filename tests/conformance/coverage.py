@@ -19,6 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {
     ("ci-render", ChangeCommand): "it renders one whole file; its change record is the diff that --check prints",
     ("cluster-flow", ChangeCommand): "it passes on the changes of the commands that a flow runs",
+    ("cluster-verify", ScheduledCommand): "every run prints all problems; --state only has recent counters",
     ("dag-render", ScheduledCommand): "--state is written into the DAG, for the commands that Airflow runs",
     ("node-roll", ChangeCommand): "it runs any step and manages no state of a document; its unit tests kill it before each change",
     ("node-step", ChangeCommand): "it runs single steps of the flows, without a journal; the flows' tests repeat them",

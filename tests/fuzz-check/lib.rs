@@ -37,8 +37,8 @@ targets! {
     haproxy
     haproxy_socket
     hosts
-    iceberg
     iam
+    iceberg
     intake
     ipmi
     java_archives
@@ -55,6 +55,7 @@ targets! {
     log_lines
     machine_files
     manifests
+    metric_samples
     mongo
     ndjson
     nifi

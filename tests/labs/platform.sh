@@ -8,16 +8,18 @@
 # Saved disks are used for a day, with the lab and the commands that made them, or while `cluster-lab pin` holds.
 # CALICO names a directory with Calico's calico.yaml, and the files of its images in node, cni and kube-controllers.
 
-uses cluster databases zabbix elastic registry packages maven argocd
+uses cluster databases zabbix elastic registry packages maven argocd mail s3 seaweedfs
 uses guide-steps platform/images platform/site
 LAB_VIP=10.77.0.100
 [ -z "${CALICO:-}" ] || CALICO_VERSION=$(sed -n 's|.*image: .*/node:||p' "$CALICO/calico.yaml" | sort -u)
 PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render node-agents zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
   es-setup es-query kibana-objects fluentd-render journal-tail log-tail log-parse kube-enrich efk-ship vulndb-build img-build img-label
-  img-sbom img-scan scan-gate img-push img-sign tag-watch chart-push helm-bump argo-app argo-wait rollout-check)
+  img-sbom img-scan scan-gate img-push img-sign tag-watch chart-push helm-bump argo-app argo-wait rollout-check
+  backup-store)
 
 need_platform() {
   need_cluster_hosts && need_zabbix && need_elastic_users && need_registry && need_maven && need_argocd && need_yaml &&
+    need_mail && need_seaweedfs && need age=age &&
     need git=git haproxy=haproxy redis-server=redis-server && need_debian_packages zabbix-agent && need_forge COREDNS coredns=1.8.4 &&
     need_forge HELM kubernetes-helm && need_forge TRAEFIK traefik=3.7.1 &&
     need_go_oracle addons github.com/rancher/local-path-provisioner go.universe.tf/metallb/{controller,speaker}
@@ -89,8 +91,8 @@ resume_platform() {
   for name in /sys/fs/cgroup/cpu/"$LAB"/cp?/kubepods.slice/cpu.shares; do [ ! -e "$name" ] || echo 20480 >"$name"; done
   [ -z "${WITHOUT_OBSERVERS:-}" ] || return 0
   expect 0 cluster-up apply --part monitoring,logging platform.yaml
-  # The empty Elasticsearch has refused the shippers, which have missed what was deleted meanwhile.
-  for name in cp1 cp2 cp3 w1 w2; do hosts exec $name mv /var/lib/node-logs{,.refused}; done
+  # The shippers have missed what was deleted while the power was off.
+  for name in cp1 cp2 cp3 w1 w2; do hosts exec $name mv /var/lib/node-logs{,.old}; done
   expect 0 kubectl -n logging delete pods --all
   expect 0 kubectl -n logging rollout status --timeout 5m daemonset/node-logs
 }

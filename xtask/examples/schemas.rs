@@ -25,6 +25,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<cluster_records::Certificate>("certificate"),
         named_schema::<cluster_records::Credentials>("credentials"),
         named_schema::<cluster_records::EtcdBackup>("etcd-backup"),
+        named_schema::<cluster_records::StoredBackup>("stored-backup"),
         named_schema::<cluster_records::EtcdMember>("etcd-member"),
         named_schema::<cluster_records::RollHost>("roll-host"),
         named_schema::<cluster_records::RollStatus>("roll"),

@@ -13,15 +13,15 @@ zabbix_up "$WORK/zabbix" 7.0 || fail "Zabbix does not come up"
 zabbix_template "$WORK/zabbix" 7.0
 group=$(zabbix_do "$WORK/zabbix" hostgroup.get '{"limit": 1}' | jq '.[0].groupid')
 template=$(zabbix_do "$WORK/zabbix" template.get '{"filter": {"host": ["Bareplane checks"]}}' | jq '.[0].templateid')
-zabbix_do "$WORK/zabbix" host.create "{\"host\": \"shop\", \"groups\": [{\"groupid\": $group}], \"templates\": [{\"templateid\": $template}]}" >/dev/null
+host=$(zabbix_do "$WORK/zabbix" host.create "{\"host\": \"shop\", \"groups\": [{\"groupid\": $group}], \"templates\": [{\"templateid\": $template}]}" | jq -c .hostids)
 
 check() { "$ROOT/scripts/monitor-check" --server "127.0.0.1:$(cat zabbix/port)" --host shop --state state "$@"; }
 # certificate DAYS
 certificate() { openssl req -x509 -newkey rsa:2048 -nodes -days "$1" -subj /CN=shop -keyout pki/tls.key -out pki/tls.crt 2>/dev/null; }
-# Prints each open problem: severity, name and operational data.
+# Prints each open problem: severity and name.
 alarms() {
-  zabbix_do "$WORK/zabbix" problem.get '{"output": ["name", "severity", "opdata"]}' |
-    jq -r 'sort_by(.name)[] | "\(.severity) \(.name): \(.opdata)"'
+  zabbix_do "$WORK/zabbix" problem.get '{"output": ["name", "severity"], "hostids": '"$host"'}' |
+    jq -r 'sort_by(.name)[] | "\(.severity) \(.name)"'
 }
 alarms_match() {
   alarms >"$OUT"
@@ -40,23 +40,23 @@ expect 0 check -- cert-expiry scan pki
 assert_records '.[0].record == "certificate"'
 expect 3 check --name balancer -- lb-stats --socket none.sock --assert 'up(apiservers) >= 2'
 assert_stderr 'lb-stats: asking none.sock: no such file'
-within 30 rerun_and_match '4 balancer finds something critical: lb-stats: asking none.sock: no such file.*' \
+within 30 rerun_and_match '4 balancer: lb-stats: asking none.sock: no such file.*' \
   --name balancer -- lb-stats --socket none.sock --assert 'up(apiservers) >= 2'
 proved "a command that cannot get a result raises an alarm with its message, and a passing one raises none"
 
 certificate 5
 expect 1 check -- cert-expiry scan pki
 expect 3 check -- etcd-check check --endpoints http://127.0.0.1:1
-within 30 rerun_and_match $'4 balancer.*\n. cert-expiry finds something.*: expiry of pki/tls.crt: .*\n4 etcd-check finds something critical: .*' \
+within 30 rerun_and_match $'4 balancer.*\n. cert-expiry: expiry of pki/tls.crt: .*\n4 etcd-check: .*' \
   -- etcd-check check --endpoints http://127.0.0.1:1
 certificate 400
 expect 0 check -- cert-expiry scan pki
 expect 0 check --name balancer -- true
-within 30 alarms_match $'4 etcd-check[^\n]*'
-# The alarm shows the worst finding first, with the expected value.
+within 30 alarms_match $'(4 etcd-check[^\n]*\n?)+'
+# The alarm shows the expected value.
 cluster=(cluster-verify run --objects "$ROOT/tests/fixtures/examples/cluster.json" --checks addresses "$ROOT/tests/fixtures/examples/platform.yaml")
-within 30 rerun_and_match $'. cluster-verify finds something.*: node-address of w1: 10.77.0.131 .wanted: 10.77.0.31.\n4 etcd-check[^\n]*' -- "${cluster[@]}"
-items() { zabbix_do "$WORK/zabbix" item.get '{"host": "shop", "output": ["name", "lastvalue"], "sortfield": "name"}' | jq -r 'map("\(.name): \(.lastvalue[:9])") | join(", ")'; }
+within 30 rerun_and_match $'. cluster-verify: node-address of w1: 10.77.0.131 .wanted: 10.77.0.31.\n4 etcd-check.*' -- "${cluster[@]}"
+items() { zabbix_do "$WORK/zabbix" item.get '{"host": "shop", "search": {"key_": "bareplane.check["}, "output": ["name", "lastvalue"], "sortfield": "name"}' | jq -r 'map("\(.name): \(.lastvalue[:9])") | join(", ")'; }
 [ "$(items)" = "Check balancer: ok, Check cert-expiry: ok, Check cluster-verify: critical:, Check etcd-check: critical:" ] || fail "Zabbix has: $(items)"
 proved "alarms resolve with their cause, and all checks are items of one host"
 

@@ -16,6 +16,7 @@ diff <(describe "$WORK/hosts.yaml") <(describe platform.yaml) || fail "init has 
 edit_document '.cluster.registry_mirrors."*" = ["https://registry.lan"] | .packages = {kubernetes: {mirror: "file:/opt/mirror", $key}} |
   .addons += [{name: "metallb", values: {addresses: ["10.77.0.200-10.77.0.220"]}}] | .addons[].repo = "https://charts.lan" |
   (.hosts[] | select(.name == "w1")).bmc = {$address}' --arg key "$PACKAGE_MIRROR/key.asc" --arg address "$BMC_ADDRESS"
+edit_document '.logins.backup.user = env.AWS_ACCESS_KEY_ID'
 # The edits for hosts that share a kernel and a disk, and for the versions that the tests can install.
 edit_document '.cluster += {$kubernetes, kubeadm: {extra: [$labs + ("/kube-proxy", "/etcd") + "-lab.yaml"]}} | .defaults.commands = "/opt/bareplane"' \
   --arg kubernetes "$PREVIOUS_KUBERNETES_VERSION" --arg labs "$ROOT/tests/labs"
@@ -49,6 +50,10 @@ assert_records '[.[0].items[].spec.nodeName] | unique | length == 2'
 expect 0 kubectl get pods -A -l 'app in (traefik, speaker)' -o json
 assert_records '[.[0].items[].status.qosClass] | unique == ["Burstable"]'
 proved "one run builds the platform; the nodes joined before there was a pod network"
+
+expect 0 backup-store list platform.yaml
+assert_records 'map(.host) | sort == ["cp1", "cp2", "cp3"]'
+proved "each control plane has stored a backup in S3"
 
 expect 0 guide 4
 [ ! -s "$OUT" ] || fail "the second run has changed something"

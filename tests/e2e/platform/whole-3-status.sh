@@ -5,7 +5,7 @@
 # Needs: root, need_platform
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
-uses platform
+uses platform platform/alarms
 platform_lab 2
 
 # A replaced shipper must report no loss, even if the log of one of the updater's ended pods is deleted meanwhile.
@@ -32,11 +32,11 @@ echo '{"host":"w1","key":"bareplane.checks","value":"[]"}' | expect 1 zbx-send -
 proved "every host's agent and checks reach Zabbix, and so does the BMC; values without the key are refused"
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
-# status_has FILTER. It ignores notes, and two warnings about this machine: a nearly full disk, and load that delays etcd.
-status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
+# status_has FILTER. It ignores notes, and warnings about this machine: a nearly full disk, and load that delays requests.
+status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not) and (.status != \"warn\" or (.target | contains(\" on \") | not)))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
-expect 0 sh -c "$(jq -r 'select(.check == "backup").fix[1:-1]' "$OUT")"
+has_mail "$WORK/mail" '^Problem: .*test' || fail "no test message has arrived"
 await_green
 eventually 90 status --format text
 cat "$OUT"
@@ -56,11 +56,9 @@ assert_cause pod-network w2
 mend_pod_network w2
 await_green
 
-hosts exec w1 sh -ec 'cd /var/lib && systemctl stop bareplane-logs-journal && mv bareplane bareplane.old && mkdir bareplane
-  mount -t tmpfs -o size=32m disk bareplane && cp -a bareplane.old/. bareplane && systemctl start bareplane-logs-journal
-  ! cat /dev/zero >bareplane/filler 2>/dev/null'
+break_disk
 assert_cause disk w1/var/lib/bareplane
-hosts exec w1 rm /var/lib/bareplane/filler
+mend_disk
 await_green
 
 signal_application() { for name in w1 w2; do hosts exec $name pkill "-$1" -x java || true; done; }

@@ -3,7 +3,7 @@
 # namespaces, in $WORK. The directory `site` has what a later stage needs.
 
 SITE_ADDRESS=10.77.0.250 BMC_ADDRESS=10.77.0.251
-SITE_NAMES=({registry,git,charts,zabbix,es,kibana}.lan registry-1.docker.io)
+SITE_NAMES=({registry,git,charts,zabbix,es,kibana,mail,s3}.lan registry-1.docker.io)
 SITE_JOBS=()
 
 site_job() { job "$@" >>"$WORK/site.log" 2>&1 && SITE_JOBS+=("$JOB"); }
@@ -39,7 +39,7 @@ front() {
   site_job haproxy -n 1000 -f "$1.cfg"
 }
 
-# Starts DNS, the registry, Git, the repository of charts and a BMC.
+# Starts DNS, the registry, Git, the repository of charts, an empty S3 and a BMC.
 site_up() {
   local backend
   printf '. {\nbind %s\nhosts\n}\n' $SITE_ADDRESS >Corefile
@@ -49,21 +49,25 @@ site_up() {
   site_job python3 "$ROOT/tests/standins/git_server.py" 8001 "$WORK/site/git" oauth2 "$CHARTS_TOKEN"
   site_job busybox httpd -f -p 127.0.0.1:8002 -h site/charts
   site_job python3 "$ROOT/tests/standins/bmc.py" 443 listen=$BMC_ADDRESS tls=site/server
+  { seaweedfs_up "$WORK" && s3_bucket backups; } || fail "SeaweedFS does not start"
+  export BACKUP_SECRET_KEY=$AWS_SECRET_ACCESS_KEY
   front web <<END
 frontend web
   bind $SITE_ADDRESS:443 ssl crt site/server.pem
   http-request set-header X-Forwarded-Proto https
   use_backend %[ssl_fc_sni]
-$(for backend in registry{.lan,-1.docker.io}:5000 git.lan:8001 charts.lan:8002 zabbix.lan:8003; do
+$(for backend in registry{.lan,-1.docker.io}:5000 git.lan:8001 charts.lan:8002 zabbix.lan:8003 "s3.lan:${S3##*:}"; do
     printf 'backend %s\n  server main 127.0.0.1:%s\n' "${backend%:*}" "${backend#*:}"
   done)
 END
   within 60 curl -fs https://registry.lan/v2/
 }
 
-# Starts an empty Zabbix, Elasticsearch and Kibana. Only the management of indexes passes through lifecycles.py.
+# Starts an empty Zabbix, mail server, Elasticsearch and Kibana. Only the management of indexes passes through lifecycles.py.
 observers_up() {
-  zabbix_up "$WORK/zabbix" 7.0 CacheUpdateFrequency=10 || fail "Zabbix does not start"
+  mkdir trusted && cp site/ca.crt trusted && openssl rehash trusted
+  site_job mail_server "$WORK/mail" $SITE_ADDRESS:587 site/server.{crt,key}
+  zabbix_up "$WORK/zabbix" 7.0 CacheUpdateFrequency=10 "SSLCALocation=$WORK/trusted" || fail "Zabbix does not start"
   elastic_up "$WORK" || fail "Elasticsearch does not start"
   site_job python3 "$ROOT/tests/standins/lifecycles.py" 8004 "$ELASTIC" elastic/tls/ca.crt
   PASSWORD=$ELASTIC_PASSWORD site_job python3 "$ROOT/tests/standins/kibana.py" 8005 kibana
@@ -95,5 +99,6 @@ site_down() {
   registry_down "$WORK/site"
   [ ! -d "$WORK/zabbix" ] || zabbix_down "$WORK/zabbix"
   elastic_down "$WORK"
+  s3_down "$WORK"
   umount -l /etc "$WORK/etc"
 }

@@ -22,7 +22,7 @@ mod socket;
 pub use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 pub use processes::parse as parse_processes;
 pub use server_states::{ServerState, parse as parse_server_states};
-pub use servers::parse as parse_servers;
+pub use servers::{parse as parse_servers, parse_statistics};
 pub use sessions::{Session, parse as parse_sessions};
 pub use socket::{AdminState, Socket};
 

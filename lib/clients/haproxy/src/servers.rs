@@ -45,6 +45,13 @@ pub fn parse(response: &str) -> Result<Vec<LbServer>, Error> {
     Ok(servers)
 }
 
+/// Parses the response to `show stat typed` into the fields of each frontend, backend and server.
+pub fn parse_statistics(response: &str) -> Vec<HashMap<&str, &str>> {
+    let fields: Vec<_> = response.lines().filter_map(parse_field).collect();
+    let objects = fields.chunk_by(|(left, ..), (right, ..)| left == right);
+    objects.map(|fields| fields.iter().map(|&(_, name, value)| (name, value)).collect()).collect()
+}
+
 /// Splits a line into the object key, the field name and the value.
 fn parse_field(line: &str) -> Option<((&str, &str, &str), &str, &str)> {
     let (head, rest) = line.split_once(':')?;

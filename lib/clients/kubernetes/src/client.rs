@@ -106,6 +106,16 @@ impl Client {
         Ok(self.send(&self.request("GET", path), deadline, true)?.json(MAX_BODY_BYTES)?)
     }
 
+    /// Gets a page of metrics in the Prometheus text format.
+    ///
+    /// # Errors
+    /// As [`Client::get`].
+    pub fn metrics(&self, path: &str, deadline: Instant) -> Result<String> {
+        Ok(self
+            .send(&Request::get(&format!("{}{path}", self.server)), deadline, true)?
+            .text(MAX_BODY_BYTES)?)
+    }
+
     /// Lists objects across all pages. `query` may be empty or hold selectors, such as
     /// `fieldSelector=spec.nodeName%3Dcp1`.
     ///

@@ -69,6 +69,13 @@ impl fmt::Debug for Config {
 }
 
 impl Config {
+    /// Returns the configuration with another way to verify the server.
+    #[must_use]
+    pub fn with_trust(mut self, trust: Trust) -> Self {
+        self.options.trust = trust;
+        self
+    }
+
     /// Reads the current context of one kubeconfig file.
     ///
     /// # Errors

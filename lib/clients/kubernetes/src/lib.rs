@@ -42,7 +42,7 @@ pub use objects::{
     OwnerReference, Pod, PodSpec, PodStatus, PodTemplate, ReplicaSet, Service, ServiceSpec, Taint, Version,
     Volume,
 };
-pub use resources::{ResourceRequirements, Resources};
+pub use resources::{Quantity, ResourceRequirements, Resources};
 pub use scheduling::{
     Affinity, ClaimSource, DisruptionBudget, NodeAffinity, PersistentVolume, PersistentVolumeSpec,
     Requirement, Toleration, label_query,

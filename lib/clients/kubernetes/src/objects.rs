@@ -295,14 +295,18 @@ pub struct ContainerStatus {
     /// The container's current state.
     #[serde(deserialize_with = "null_as_default")]
     pub state: ContainerState,
+    /// The number of its restarts.
+    pub restart_count: u32,
 }
 
-/// The state of a container. Only `waiting` is read.
+/// The state of a container. It runs if both fields are `None`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ContainerState {
     /// Set while the container waits to start or restart, with a `reason` such as `CrashLoopBackOff`.
     pub waiting: Option<Condition>,
+    /// Set once it has ended, with a `reason` such as `Completed` or `OOMKilled`.
+    pub terminated: Option<Condition>,
 }
 
 impl Pod {
@@ -504,6 +508,8 @@ pub struct Lease {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct LeaseSpec {
+    /// The holder of the lease.
+    pub holder_identity: Option<String>,
     /// The RFC 3339 time of the last renewal, by the holder's clock.
     pub renew_time: Option<String>,
     /// The time for which a renewal is valid. A kubelet renews four times per duration.
@@ -511,6 +517,13 @@ pub struct LeaseSpec {
 }
 
 impl Lease {
+    /// Whether the holder has not renewed it within its duration.
+    pub fn is_expired(&self, now: SystemTime) -> bool {
+        let duration =
+            std::time::Duration::from_secs(self.spec.lease_duration_seconds.unwrap_or_default().into());
+        self.renewed_at().is_none_or(|renewed_at| renewed_at + duration < now)
+    }
+
     /// Returns the time of the last renewal, by the holder's clock.
     pub fn renewed_at(&self) -> Option<SystemTime> {
         values::time::parse_system_time(self.spec.renew_time.as_deref()?)

@@ -5,6 +5,10 @@ use serde_json::Value;
 
 use crate::objects::PodSpec;
 
+/// An amount of any resource, such as `500m` or `2Gi`.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd, Deserialize)]
+pub struct Quantity(#[serde(deserialize_with = "deserialize_quantity")] pub f64);
+
 /// An amount of both resources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]

@@ -247,8 +247,7 @@ impl<'a> Bmc<'a> {
             let request = Request::post_json(&format!("{}{collection_path}", self.url), login_body.clone());
             let response = self.send_login(&request)?;
             match response.status() {
-                // Some BMCs respond to a wrong password with 400.
-                400 | 401 | 403 => Err(bad_credentials()),
+                400 | 401 | 403 => Err(explain_refused_login(response)),
                 _ => error_for_status(response),
             }
         })?;
@@ -382,6 +381,15 @@ impl Drop for Bmc<'_> {
 
 fn bad_credentials() -> Error {
     Error::new("auth", FaultKind::Invalid, "wrong user or password").hint(LOGIN_HINT)
+}
+
+/// Some BMCs respond with 400 to a wrong password, and some when they have no free session.
+fn explain_refused_login(response: Response) -> Error {
+    let body = response.bytes(MAX_RESOURCE_BYTES).unwrap_or_default();
+    if String::from_utf8_lossy(&body).contains("SessionLimitExceeded") {
+        return Error::new("busy", FaultKind::Unavailable, "it has no free session");
+    }
+    bad_credentials()
 }
 
 fn explain_root_error(error: Error) -> Error {

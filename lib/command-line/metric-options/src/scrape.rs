@@ -106,6 +106,12 @@ impl ScrapeJob<'_> {
                 self.print(&result, page_cache, out)
             })
         })?;
+        if !self.is_resumable && targets.len() > self.jobs.into() && Instant::now() > ctx.deadline {
+            cli::warn_with_hint(
+                "the run took longer than --timeout, which limits each machine, so runs from cron can overlap",
+                "raise --jobs, or use --state, with which a run starts no machine after that time",
+            );
+        }
         *next_target = targets.get(first_postponed.into_inner()).map(|target| target.name.clone());
         if let Some(cache) = page_cache {
             self.output.write_page(cache, out)?;

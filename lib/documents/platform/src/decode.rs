@@ -95,6 +95,7 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         oidc: keys.optional("oidc", settings::decode_oidc),
         encryption: keys.optional("encryption", settings::decode_encryption),
         backup: keys.optional("backup", settings::decode_backup),
+        certificate_renewal: keys.optional("certificate_renewal", settings::decode_certificate_renewal),
     };
     keys.finish();
     Some(cluster)

@@ -112,6 +112,27 @@ pub(crate) fn backup_schedule() -> String {
     "daily".to_owned()
 }
 
+pub(crate) fn offsite_region() -> String {
+    "us-east-1".to_owned()
+}
+
+pub(crate) fn offsite_keep() -> u32 {
+    30
+}
+
+/// Twice the time from which cert-expiry warns.
+pub(crate) fn renewal_period() -> String {
+    "60d".to_owned()
+}
+
+pub(crate) fn renewal_schedule() -> String {
+    "03:00".to_owned()
+}
+
+pub(crate) fn mail_security() -> String {
+    "starttls".to_owned()
+}
+
 pub(crate) fn zabbix_templates() -> Vec<String> {
     vec!["Linux by Zabbix agent active".to_owned()]
 }
@@ -138,7 +159,7 @@ pub(crate) fn update_schedule() -> String {
 
 impl Default for Backup {
     fn default() -> Self {
-        Self { dir: backup_dir(), keep: backup_keep(), schedule: backup_schedule() }
+        Self { dir: backup_dir(), keep: backup_keep(), schedule: backup_schedule(), offsite: None }
     }
 }
 

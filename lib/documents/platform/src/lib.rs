@@ -31,9 +31,10 @@ pub use operation::{
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use select::Selector;
-pub use services::{Addon, ImageUpdates, Logging, Login, Logins, Monitoring, WatchedImage};
+pub use services::{Addon, ImageUpdates, Logging, Login, Logins, Mail, Monitoring, Notify, WatchedImage};
 pub use settings::{
-    ApiServer, Audit, AuditLevel, Backup, Component, Encryption, EncryptionProvider, Flags, Oidc,
+    ApiServer, Audit, AuditLevel, Backup, CertificateRenewal, Component, Encryption, EncryptionProvider,
+    Flags, Offsite, Oidc,
 };
 pub use view::HostsLine;
 pub use yaml::{MAX_BYTES, Problem, closest};

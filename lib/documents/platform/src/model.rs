@@ -9,7 +9,9 @@ use serde::Serialize;
 
 use crate::operation::{Kubeadm, Maintenance, OtherCni, Packages, Proxy, Selinux};
 use crate::services::{Addon, ImageUpdates, Logging, Logins, Monitoring};
-use crate::settings::{ApiServer, Audit, Backup, Component, Encryption, Oidc, is_default};
+use crate::settings::{
+    ApiServer, Audit, Backup, CertificateRenewal, Component, Encryption, Oidc, is_default,
+};
 
 /// A Kubernetes cluster and its infrastructure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -124,6 +126,9 @@ pub struct Cluster {
     /// Scheduled backups; absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
+    /// The renewal of the nodes' certificates by a timer; absent to leave it to cluster-renew.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_renewal: Option<CertificateRenewal>,
 }
 
 /// The container runtime.

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-pub(crate) const LOGIN_NAMES: [&str; 11] = [
+pub(crate) const LOGIN_NAMES: [&str; 13] = [
     "airflow",
     "argocd",
+    "backup",
     "bmc",
     "charts",
     "elasticsearch",
     "jenkins",
     "kibana",
+    "mail",
     "nifi",
     "registry",
     "sonarqube",
@@ -63,6 +65,44 @@ pub struct Monitoring {
     /// The limits of the sensors, as a file for thresh; absent for those that each machine reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<String>,
+    /// The URLs that must respond, with a valid certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub urls: Vec<String>,
+    /// The absolute path of CA certificates that `urls` may have, beside the system's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<String>,
+    /// The recipients of problems; absent to leave that to the site's own actions in Zabbix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notify: Option<Notify>,
+}
+
+/// The ways in which Zabbix reports the start and the end of a problem.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Notify {
+    /// Messages by mail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mail: Option<Mail>,
+    /// The location of a URL that gets a POST with JSON: `env:NAME` or `file:PATH`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub webhook: Option<String>,
+}
+
+/// Mail from the Zabbix server, which logs in with `logins.mail` if that is given.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Mail {
+    /// The SMTP server, as `HOST:PORT`.
+    pub server: String,
+    /// The encryption: `starttls`, `tls` or `none`.
+    #[serde(default = "crate::defaults::mail_security")]
+    pub security: String,
+    /// The sender's address.
+    pub from: String,
+    /// The recipients' addresses.
+    pub to: Vec<String>,
 }
 
 /// Log shippers on the hosts, and their data streams and dashboards.
@@ -176,6 +216,27 @@ pub struct WatchedImage {
 }
 
 impl crate::Platform {
+    /// Returns the document without its add-ons, whose values may hold passwords. Their listeners stay in
+    /// `load_balancing`.
+    #[must_use]
+    pub fn without_addons(&self) -> Self {
+        let mut platform = Self { addons: Vec::new(), ..self.clone() };
+        if let Some(plugin) = &mut platform.cluster.other_cni {
+            plugin.addon = None;
+        }
+        platform
+    }
+
+    /// Returns the store of encrypted backups, if there is one.
+    pub fn offsite(&self) -> Option<&crate::Offsite> {
+        self.cluster.backup.as_ref()?.offsite.as_ref()
+    }
+
+    /// Returns the name of the Zabbix host that has the problems of the whole cluster.
+    pub fn zabbix_cluster_host(&self) -> String {
+        host_records::cluster_host_name(&self.cluster.name)
+    }
+
     /// Returns the host that polls the BMCs; `None` without monitoring or BMCs.
     pub fn bmc_poller(&self) -> Option<&crate::Host> {
         let monitoring =

@@ -144,6 +144,43 @@ pub struct Backup {
     /// The times of the backups as a systemd calendar event, or `off` for no timer.
     #[serde(default = "crate::defaults::backup_schedule")]
     pub schedule: String,
+    /// Encrypted copies outside the cluster's machines; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offsite: Option<Offsite>,
+}
+
+/// The store of encrypted backups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Offsite {
+    /// `s3://BUCKET/PREFIX`, or the absolute path of a directory that is mounted on the control planes.
+    pub url: String,
+    /// The URL of the S3 server; absent for Amazon's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// The region of the bucket.
+    #[serde(default = "crate::defaults::offsite_region")]
+    pub region: String,
+    /// The absolute path of a file with public keys in the age format, one on each line.
+    pub recipients_file: String,
+    /// Number of copies that are kept of each control plane.
+    #[serde(default = "crate::defaults::offsite_keep")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10000)))]
+    pub keep: u32,
+}
+
+/// The timer with which each node renews its own certificates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct CertificateRenewal {
+    /// The time before its expiry from which a certificate is renewed, such as `60d`.
+    #[serde(default = "crate::defaults::renewal_period")]
+    pub within: String,
+    /// The times at which a renewal may start, as a systemd calendar event.
+    #[serde(default = "crate::defaults::renewal_schedule")]
+    pub schedule: String,
 }
 
 impl EncryptionProvider {

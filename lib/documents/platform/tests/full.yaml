@@ -34,7 +34,12 @@ cluster:
     required_claims: {hd: lab.example}
     signing_algorithms: [ES256]
   encryption: {provider: aescbc, key_generation: 2}
-  backup: {dir: /srv/backups, keep: 30, schedule: "*-*-* 02:30"}
+  backup:
+    dir: /srv/backups
+    keep: 30
+    schedule: "*-*-* 02:30"
+    offsite: {url: /mnt/backups, region: eu-west-1, recipients_file: /etc/backup.pub, keep: 90}
+  certificate_renewal: {within: 90d, schedule: "Tue 10:00"}
 network:
   node_cidrs: ["fd77::/64", 10.77.0.0/24]
   bmc_cidrs: [10.78.0.0/24]

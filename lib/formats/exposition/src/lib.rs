@@ -1,7 +1,7 @@
 //! Writes metrics in the Prometheus text exposition format or in `OpenMetrics` 1.0.
 //!
 //! A [`MetricsPage`] collects metric families in one [`Format`]. It escapes help texts and label values, and
-//! omits families that have no series.
+//! omits families that have no series. A [`Sample`] is a line of another program's page.
 //!
 //! ```
 //! use exposition::{Format, MetricsPage};
@@ -13,7 +13,11 @@
 //! );
 //! ```
 
+mod sample;
+
 use std::fmt::Write;
+
+pub use sample::Sample;
 
 /// A metrics exposition format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

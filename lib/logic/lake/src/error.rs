@@ -1,6 +1,6 @@
 //! The crate's error type.
 
-use fault::{FailureReason, Fault, FaultKind};
+use fault::{Fault, FaultKind};
 
 /// An error from reading or writing a lake.
 #[derive(Debug, thiserror::Error)]
@@ -47,36 +47,9 @@ pub enum Error {
     /// Another writer has changed the topic's schema incompatibly in the meantime.
     #[error("{0}: another writer has changed its columns")]
     SchemaConflict(String),
-    /// An S3 request failed or was rejected.
-    #[error("{url}: {source}")]
-    S3 {
-        /// The URL of the request.
-        url: String,
-        /// The HTTP error.
-        source: http_client::Error,
-    },
-    /// The credentials for S3 have expired, and could not be renewed.
+    /// An S3 request failed.
     #[error(transparent)]
-    Credentials(#[from] FailureReason),
-    /// The bucket is not in the region that requests are signed for.
-    #[error("{url}: the bucket is in {region}")]
-    WrongRegion {
-        /// The URL of the request.
-        url: String,
-        /// The bucket's region.
-        region: String,
-    },
-    /// The S3 server sent an unexpected response.
-    #[error("{url}: {reason}")]
-    UnexpectedResponse {
-        /// The URL of the request.
-        url: String,
-        /// The S3 error code, or a description of the problem.
-        reason: String,
-    },
-    /// The S3 endpoint is invalid.
-    #[error("the endpoint is not https://HOST:PORT or http://HOST:PORT")]
-    InvalidEndpoint,
+    S3(#[from] s3::Error),
     /// The lake's URL is invalid or has an unsupported scheme.
     #[error("`{0}` is neither file:PATH nor s3://BUCKET/PREFIX")]
     InvalidUrl(String),
@@ -89,24 +62,15 @@ impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::S3 { source, .. } => source.kind(),
-            Self::Credentials(failure) => failure.kind,
-            // `NoSuch…` errors (HTTP 404) are permanent.
-            Self::UnexpectedResponse { reason, .. } if reason.starts_with("NoSuch") => FaultKind::Invalid,
-            // Delayed errors and malformed responses may be transient. An encoding error mostly means that
-            // the spool's disk is full.
-            Self::UnexpectedResponse { .. }
-            | Self::Parquet(_)
-            | Self::SchemaConflict(_)
-            | Self::MaintenanceConflict => FaultKind::Unavailable,
+            Self::S3(error) => error.kind(),
+            // An encoding error mostly means that the spool's disk is full.
+            Self::Parquet(_) | Self::SchemaConflict(_) | Self::MaintenanceConflict => FaultKind::Unavailable,
             Self::Corrupt { .. }
             | Self::Missing(_)
             | Self::Expired(_)
             | Self::NoSuchTopic(_)
             | Self::FileExists(_)
             | Self::Fenced { .. }
-            | Self::InvalidEndpoint
-            | Self::WrongRegion { .. }
             | Self::InvalidUrl(_)
             | Self::InvalidPartitioning(_) => FaultKind::Invalid,
         }
@@ -115,19 +79,15 @@ impl Fault for Error {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Files(error) => error.hint(),
-            Self::S3 { .. } if self.s3_code().is_some_and(aws::is_expired_code) => {
-                Some(aws::EXPIRED_HINT.to_owned())
-            }
-            Self::S3 { source, .. } => source.hint(),
-            Self::Credentials(failure) => failure.hint(),
+            Self::S3(s3::Error::WrongRegion { region, .. }) => Some(format!("use --region {region}")),
+            Self::S3(error) => error.hint(),
             Self::Expired(_) => Some("lake-query reads the rows that the lake has now".to_owned()),
-            Self::WrongRegion { region, .. } => Some(format!("use --region {region}")),
             _ => None,
         }
     }
 
     fn retry_after(&self) -> Option<std::time::Duration> {
-        if let Self::S3 { source, .. } = self { source.retry_after() } else { None }
+        if let Self::S3(error) = self { error.retry_after() } else { None }
     }
 }
 
@@ -136,20 +96,11 @@ impl Error {
     pub(crate) fn is_missing_file(&self) -> bool {
         match self {
             Self::Files(files::Error::Io { source, .. }) => source.kind() == std::io::ErrorKind::NotFound,
-            Self::Missing(_) | Self::S3 { source: http_client::Error::Status { status: 404, .. }, .. } => {
-                true
-            }
+            Self::Missing(_)
+            | Self::S3(s3::Error::Request {
+                source: http_client::Error::Status { status: 404, .. }, ..
+            }) => true,
             _ => false,
-        }
-    }
-
-    /// Returns the error code of S3's response; empty if the response has no body, as to a HEAD request.
-    pub(crate) fn s3_code(&self) -> Option<&str> {
-        match self {
-            Self::S3 { source: http_client::Error::Status { status: 400 | 403, text, .. }, .. } => {
-                text.split(':').next()
-            }
-            _ => None,
         }
     }
 }

@@ -16,9 +16,6 @@
 //! The module [`iceberg`] writes Apache Iceberg tables with the same stores, column types and offsets.
 //!
 //! The crate reads no environment variables.
-//!
-//! The S3 client is written directly on the HTTP client: it needs only request signing, a few calls and four
-//! XML elements, whereas an SDK would add an async runtime, a date library and a second HTTP stack.
 
 mod cell;
 mod check;

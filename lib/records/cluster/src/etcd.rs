@@ -128,3 +128,22 @@ pub struct EtcdRestore {
     /// if there was none.
     pub last_phase: Option<String>,
 }
+
+/// An encrypted backup outside the cluster's machines.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "stored-backup")]
+pub struct StoredBackup {
+    /// The name in the store.
+    pub name: String,
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The start of a hash of the cluster's CA, which tells clusters of the same name apart.
+    pub ca: String,
+    /// The control plane that took the backup.
+    pub host: String,
+    /// The time of the backup.
+    pub created_at: String,
+    /// The size of the encrypted file.
+    pub size_bytes: u64,
+}

@@ -18,7 +18,7 @@ pub use calico::{CalicoSetting, CalicoState};
 pub use certificate::Certificate;
 pub use credentials::Credentials;
 pub use download::{Download, Verification};
-pub use etcd::{EtcdBackup, EtcdMember, EtcdRestore};
+pub use etcd::{EtcdBackup, EtcdMember, EtcdRestore, StoredBackup};
 pub use identity::NodeIdentity;
 pub use network::NetworkSize;
 pub use roll::{RollHost, RollState, RollStatus};

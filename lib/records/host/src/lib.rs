@@ -88,3 +88,8 @@ pub struct SshEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sudo_password: Option<String>,
 }
+
+/// Returns the name under which a cluster as a whole is listed among hosts. No machine's name has a space.
+pub fn cluster_host_name(cluster: &str) -> String {
+    format!("cluster {cluster}")
+}

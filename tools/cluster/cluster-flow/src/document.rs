@@ -22,7 +22,11 @@ impl Document {
         let (mut platform, text) = Input::File(path.to_owned())
             .parse_document(|text| platform::parse(text).map(|platform| (platform, text.to_owned())))?;
         let has_values = platform.addons.iter().any(|addon| !addon.values.is_empty());
-        let host_text = if has_values { without_addons(platform.clone())? } else { text.clone() };
+        let host_text = if has_values {
+            serde_json::to_string(&platform.without_addons()).invalid("printing the document")?
+        } else {
+            text.clone()
+        };
         let mut directory = std::path::absolute(path).context("locating the document")?;
         directory.pop();
         platform.resolve_paths(&directory);
@@ -32,14 +36,4 @@ impl Document {
     pub(crate) fn resolve(&self, path: &str) -> String {
         self.directory.join(path).display().to_string()
     }
-}
-
-/// A chart's values may hold passwords. The hosts need only the add-ons' listeners, which parsing has added to
-/// `load_balancing`.
-fn without_addons(mut platform: Platform) -> cli::Result<String> {
-    platform.addons.clear();
-    if let Some(plugin) = &mut platform.cluster.other_cni {
-        plugin.addon = None;
-    }
-    serde_json::to_string(&platform).invalid("printing the document")
 }

@@ -14,7 +14,7 @@ mod vip;
 use std::time::Duration;
 
 use platform::{Host, Platform, Role};
-use records::{Finding, Rule, Severity};
+use records::{Finding, Rule, Severity, Status};
 
 use crate::CheckGroup;
 use crate::external::ExternalRecords;
@@ -53,7 +53,9 @@ pub(crate) fn findings(
             CheckGroup::Coredns => coredns::check(platform, snapshot),
             CheckGroup::Calico => calico::check(platform, snapshot),
             CheckGroup::Time => time::check(nodes, snapshot, max_skew),
-            CheckGroup::Traffic | CheckGroup::Redundancy => Vec::new(),
+            CheckGroup::Traffic | CheckGroup::Redundancy | CheckGroup::Workloads | CheckGroup::Kubelets => {
+                Vec::new()
+            }
         });
     }
     findings
@@ -62,6 +64,16 @@ pub(crate) fn findings(
 /// Defines a check of this command.
 pub(crate) const fn rule(check: &'static str, severity: Severity, reason: &'static str) -> Rule {
     Rule::new(env!("CARGO_PKG_NAME"), check, severity, reason)
+}
+
+/// Returns a warning whose reason says what is wrong with the target.
+pub(crate) fn warning(check: &'static str, target: &str, why: impl Into<String>) -> Finding {
+    Finding { why: why.into(), ..rule(check, Severity::Medium, "").finding(target, Status::Warn) }
+}
+
+/// Returns a failure whose reason says what is wrong with the target.
+pub(crate) fn failure(check: &'static str, target: &str, why: impl Into<String>) -> Finding {
+    Finding { status: Status::Fail, severity: Severity::High, ..warning(check, target, why) }
 }
 
 /// Whether the host should be a node. An etcd-only host does not register a kubelet.

@@ -57,6 +57,32 @@
 //!   hosts with a role, all pods of a workload on one node, half or more of the three or
 //!   more pods of a `StatefulSet` or of Kafka on one node, a local volume, or a node whose
 //!   pods fit nowhere else by their CPU and memory requests, node selectors and tolerations
+//! - workloads: only with `--checks`; the scheduler and the controller manager have a
+//!   leader. Reports pods that crash or are not ready, under their workload's name; jobs
+//!   that failed or have run for twelve hours; volumes, claims, autoscalers, disruption
+//!   budgets, quotas and aggregated APIs in trouble
+//! - kubelets: only with `--checks`; each answers the API server. A volume warns from 85 %
+//!   of its space or inodes, and fails from 97 %
+//!
+//! # Rates
+//!
+//! With `--state`, kubelets and `components` compare counters with those of up to five
+//! minutes ago, so run them every minute. Both print only problems. They warn if more than
+//! 1 % of the requests of the API server, etcd or a component's API client fail, or of the
+//! attempts to schedule; or if more than 1 % of these take longer than:
+//!
+//! - API server: 1 s for a request for one object, 0.2 s for one to etcd
+//! - etcd: 0.5 s for an fsync, 0.25 s for a commit, 0.2 s for a round trip to a peer
+//! - kubelet: 10 s for a listing of containers, 60 s for the start of a pod
+//!
+//! They also warn of repeated elections, failed proposals, terminated requests, outages of
+//! aggregated APIs and failed renewals of a kubelet's certificates; of an etcd that will reach
+//! its quota in four hours; and of haproxy's queues, errors, and sessions above 80 %.
+//!
+//! # URLs
+//!
+//! `urls` sends a GET without a proxy, and follows no redirect. It accepts the statuses 200
+//! to 399, and 401. A certificate warns from 14 days before its end, and fails from two.
 //!
 //! # Traffic
 //!
@@ -99,13 +125,19 @@
 
 // `snapshot` queries a live cluster, and `objects` reads saved kubectl output; both yield a `Snapshot`.
 // `external` reads the records of vip-status and etcd-check. `checks` compares these with the platform
-// document and returns the findings. `traffic` runs pods.
+// document and returns the findings. `traffic` runs pods. `components`, `proxies` and `kubelets` judge metrics with `rates`.
 mod checks;
+mod components;
 mod external;
+mod kubelets;
 mod objects;
+mod proxies;
+mod rates;
 mod redundancy;
 mod snapshot;
 mod traffic;
+mod urls;
+mod workloads;
 
 use std::process::ExitCode;
 use std::thread;
@@ -133,7 +165,11 @@ struct Args {
 #[derive(Subcommand)]
 enum Command {
     /// Run the checks
-    Run(RunArgs),
+    Run(Box<RunArgs>),
+    /// Check this host's control plane, etcd and haproxy
+    Components(components::ComponentsArgs),
+    /// Check that sites respond, and that their certificates stay valid
+    Urls(urls::UrlsArgs),
 }
 
 #[derive(Group)]
@@ -143,7 +179,7 @@ struct RunArgs {
     /// Check the saved output of `kubectl get … -o json` instead of a live cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["kubeconfig", "context", "vip", "etcd"])]
     objects: Option<Input>,
-    /// Run only these checks [default: all but traffic and redundancy]
+    /// Run only these checks [default: those before traffic]
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     checks: Vec<CheckGroup>,
     /// Skip these checks [default without --checks: the document's `cluster.skip_checks`]
@@ -164,6 +200,8 @@ struct RunArgs {
     /// Repeat the checks until they pass, for at most this long
     #[arg(long, value_name = "DURATION", default_value = "0s", conflicts_with = "objects")]
     wait: cli::Duration,
+    #[command(flatten)]
+    state: cli::StateArgs,
     /// The platform document; standard input if `-`
     #[arg(default_value = "-")]
     file: Input,
@@ -183,6 +221,14 @@ enum CheckGroup {
     Time,
     Traffic,
     Redundancy,
+    Workloads,
+    Kubelets,
+}
+
+impl CheckGroup {
+    fn is_default(self) -> bool {
+        !matches!(self, Self::Traffic | Self::Redundancy | Self::Workloads | Self::Kubelets)
+    }
 }
 
 fn main() -> ExitCode {
@@ -190,7 +236,11 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let Command::Run(options) = &args.command;
+    let options = match &args.command {
+        Command::Run(options) => options,
+        Command::Components(options) => return out.emit_findings(components::check(options)?),
+        Command::Urls(options) => return out.emit_findings(urls::check(options)?),
+    };
     let wait_deadline = Instant::now() + *options.wait;
     let platform = options.file.parse_document(platform::parse)?;
     let external_records = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
@@ -223,21 +273,18 @@ impl RunArgs {
         let is_available =
             |group: &CheckGroup| self.objects.is_none() || objects::OFFLINE_GROUPS.contains(group);
         if self.checks.iter().any(|group| !is_available(group)) {
-            let reason = if self.checks.contains(&CheckGroup::Traffic) {
-                "traffic needs a live cluster"
-            } else if self.checks.contains(&CheckGroup::Redundancy) {
-                "redundancy needs a live cluster"
-            } else {
-                "vip, api, etcd and time need a live cluster"
+            let optional =
+                self.checks.iter().filter(|group| !group.is_default()).find_map(ValueEnum::to_possible_value);
+            let reason = match optional {
+                Some(group) => format!("{} needs a live cluster", group.get_name()),
+                None => "vip, api, etcd and time need a live cluster".to_owned(),
             };
             return Err(
                 Error::invalid("reading arguments", reason).hint("give --kubeconfig in place of --objects")
             );
         }
-        let is_selected = |group: &CheckGroup| {
-            self.checks.is_empty() && !matches!(group, CheckGroup::Traffic | CheckGroup::Redundancy)
-                || self.checks.contains(group)
-        };
+        let is_selected =
+            |group: &CheckGroup| self.checks.is_empty() && group.is_default() || self.checks.contains(group);
         let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
         let documented =
             platform.cluster.skip_checks.iter().filter_map(|name| CheckGroup::from_str(name, false).ok());
@@ -261,6 +308,14 @@ impl RunArgs {
         let mut findings = check(snapshot);
         if groups.contains(&CheckGroup::Redundancy) {
             findings.extend(redundancy::check(&client, platform, Instant::now() + *self.timeout)?);
+        }
+        if groups.contains(&CheckGroup::Workloads) {
+            findings.extend(workloads::check(&client, Instant::now() + *self.timeout));
+        }
+        if groups.contains(&CheckGroup::Kubelets) {
+            let mut rates = rates::Rates::load(&self.state);
+            findings.extend(kubelets::check(&client, &mut rates, Instant::now() + *self.timeout / 2)?);
+            rates.save(&self.state);
         }
         if groups.contains(&CheckGroup::Traffic) {
             let is_skipped = |finding: &Finding| match finding.check.as_str() {

@@ -37,6 +37,14 @@
 //! A worker has no CA key. If its kubelet is locked out, pipe `issue` on a control plane
 //! into `apply --kubelet-credentials -` on the worker. cluster-renew(1) does that.
 //!
+//! # Taking turns
+//!
+//! The timer of `cluster.certificate_renewal` uses `--take-turns`. A control plane then waits
+//! for the Lease `bareplane-renewal` in kube-system, and holds the cluster's lock. It ends
+//! with status 3 while a flow runs, a roll is unfinished, or another API server is not
+//! ready. The balancers are not drained, so requests that its API server has accepted may
+//! fail. A worker restarts only its kubelet, and not while it is cordoned or has no API.
+//!
 //! # Checks
 //!
 //! - external-ca: a certificate is due, but its CA's key is not on this node
@@ -74,6 +82,7 @@ mod issuer;
 mod kubelet;
 mod marks;
 mod plan;
+mod turn;
 mod verify;
 
 use std::path::PathBuf;
@@ -88,6 +97,7 @@ use kubeadm_options::Node;
 use crate::certificates::Scope;
 use crate::issuer::Issuer;
 use crate::plan::Plan;
+use crate::turn::Turn;
 
 /// Size limit for the kubelet's credentials; far above a certificate and its key.
 const MAX_CREDENTIALS_BYTES: u64 = 1 << 20;
@@ -117,6 +127,9 @@ enum Command {
         /// The output of `issue`, for a worker whose kubelet is locked out; standard input if `-`
         #[arg(long, value_name = "FILE")]
         kubelet_credentials: Option<Input>,
+        /// Wait for the other control planes, and yield to any other operation; for a timer
+        #[arg(long, requires = "within")]
+        take_turns: bool,
         /// Time limit for the restarts
         #[arg(long, value_name = "TIME", default_value = "8m")]
         timeout: cli::Duration,
@@ -195,16 +208,24 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let answer = out.emit_findings(&plan.findings)?;
             Ok(Answer::from(changes.is_empty() && answer == Answer::Yes))
         }
-        Command::Apply { node: options, scope, kubelet_credentials, timeout } => {
+        Command::Apply { node: options, scope, kubelet_credentials, take_turns, timeout } => {
             let mut node = options.open()?;
             let credentials =
                 kubelet_credentials.as_ref().map(|file| file.read(MAX_CREDENTIALS_BYTES)).transpose()?;
+            if *take_turns {
+                let plan = Plan::build(&node, scope.scope(), credentials.is_some(), SystemTime::now())?;
+                if plan.changes(&node).is_empty() || !plan.findings.is_empty() {
+                    return out.emit_findings(&plan.findings);
+                }
+            }
+            let turn = take_turns.then(|| Turn::take(&node, **timeout)).transpose()?;
             let _lock = node.lock(Instant::now() + **timeout)?;
             let plan = Plan::build(&node, scope.scope(), credentials.is_some(), SystemTime::now())?;
             if !plan.findings.is_empty() {
                 return out.emit_findings(&plan.findings);
             }
             apply::apply(&node, &options.kubeadm, &plan, credentials, Instant::now() + **timeout, out)?;
+            turn.into_iter().for_each(Turn::finish);
             Ok(Answer::Yes)
         }
         Command::Issue { node: options, recipient, node_name } => {

@@ -1,4 +1,4 @@
-//! Sets up a host's agents for monitoring or logs, as the platform document describes them.
+//! Sets up a host's background services, as the platform document describes them.
 //!
 //! cluster-up(1) runs it on every host. It writes systemd units and their settings, and starts, restarts or
 //! stops the units. When a section leaves the document, its files and units go too. Checkpoints, spools and
@@ -20,8 +20,7 @@
 //! # Monitoring
 //! - `zabbix-agent.service` gets a configuration with the server and the pre-shared key. The package's own
 //!   stays as it is; files in its include directory still apply.
-//! - `bareplane-checks.timer` sends the checks of the host's roles to Zabbix every minute, with
-//!   monitor-check(1): lb-stats(1), vip-status(1), etcd-check(1), cluster-verify(1) and cert-expiry(1).
+//! - `bareplane-checks.timer` sends the host's problems to Zabbix every minute, with `monitor` of bareplane(1).
 //! - `bareplane-hardware.timer`, on one host, polls all BMCs every minute with monitor-bmc(1).
 //!
 //! The host needs the package `zabbix-agent`, jq, and systemd 247 or later.
@@ -35,19 +34,26 @@
 //! The shippers run outside the cluster, so they also report why it is down. Rejected events are kept in
 //! `/var/lib/bareplane/shipper`.
 //!
+//! # Backup and renewal
+//! - With `cluster.backup.offsite`, `bareplane-backup.service` of a control plane ends with backup-store(1).
+//! - With `cluster.certificate_renewal`, `bareplane-renewal.timer` runs kubeadm-renew(1) on each node.
+//!
 //! # Secrets
 //! The document names secrets and files on the operator's machine. There, `stage` collects them in a
 //! directory, which you copy to the host and give as `--files`. Without that option they are read on the host.
-//! They are installed in `/etc/bareplane/agents`, with mode 0600.
+//! They are installed in `/etc/bareplane/agents`, with mode 0600. If a BMC's own password or CA cannot be read, there
+//! is a warning; the poller keeps its copy, or else looks where the document says.
 //!
 //! # Exit status
 //! 0 the host matches the document, or was changed; 1 changes are pending, a unit does not run, or `undo` is
 //! refused; 2 invalid arguments, document or secret; 3 systemd does not respond, or the disk is full.
 
-// `monitoring` and `logging` each render a `Section`: files, and the units that depend on them. `sources`
+// `monitoring`, `logging`, `backup` and `renewal` each render a `Section`: files, and the units that depend on them. `sources`
 // reads the secrets for them. `systemd` brings the running units into line with the files.
+mod backup;
 mod logging;
 mod monitoring;
+mod renewal;
 mod section;
 mod sources;
 mod systemd;
@@ -154,10 +160,18 @@ impl TargetArgs {
         let platform: Platform = self.document.file.parse_document(platform::parse)?;
         let host = self.target.find_host(&platform)?;
         let sources = Sources::new(&platform, self.document.directory(), self.files.as_deref());
-        let setting = Setting { platform: &platform, host, tools_dir: &self.tools_dir, sources: &sources };
+        let setting = Setting {
+            platform: &platform,
+            host,
+            root: &self.target.root,
+            tools_dir: &self.tools_dir,
+            sources: &sources,
+        };
         let render = |kind| match kind {
             Kind::Monitoring => monitoring::render(&setting),
             Kind::Logging => logging::render(&setting),
+            Kind::Backup => backup::render(&setting),
+            Kind::Renewal => renewal::render(&setting),
         };
         let sections = self.document.kinds().into_iter().map(render).collect::<cli::Result<Vec<_>>>()?;
         let entries = sections.iter().flat_map(Section::entries).collect();

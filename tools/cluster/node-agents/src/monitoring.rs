@@ -1,10 +1,11 @@
 //! Renders the Zabbix agent's configuration, and the timers for checks and BMCs.
 
 use cli::{Context, Error};
-use platform::{Host, Platform, Role};
+use host_records::HostEntry;
+use platform::{Host, Platform};
 
 use crate::section::{Section, Setting};
-use crate::sources::{BMC_CA, BMC_LIMITS, BMC_SECRET, PSK};
+use crate::sources::{BMC_CA, BMC_LIMITS, BMC_SECRET, OWN_BMC_PREFIX, PSK, URLS_CA, own_bmc_paths};
 use crate::unit_file::{HEADER, environment, exec_start, minutely_timer, service, wanted_at_boot};
 
 pub(crate) const AGENT_CONFIG: &str = "/etc/bareplane/agents/zabbix_agentd.conf";
@@ -19,8 +20,9 @@ const BMC_HOSTS: &str = "/etc/bareplane/agents/bmc-hosts.ndjson";
 const MONITOR_CHECK: &str = "/usr/local/lib/bareplane/monitor-check";
 const MONITOR_BMC: &str = "/usr/local/lib/bareplane/monitor-bmc";
 const SCRIPT_LIBRARY: &str = "/usr/local/lib/bareplane/lib/common.sh";
-const PATHS: [&str; 16] = [
+const PATHS: [&str; 17] = [
     PSK,
+    URLS_CA,
     BMC_SECRET,
     BMC_CA,
     BMC_LIMITS,
@@ -43,7 +45,10 @@ const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
 
 pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&PATHS);
-    let Setting { platform, host, sources, .. } = setting;
+    let Setting { platform, host, sources, root, .. } = setting;
+    let installed = root.join("etc/bareplane/agents").read_dir().into_iter().flatten().flatten();
+    let installed = installed.map(|entry| format!("/etc/bareplane/agents/{}", entry.file_name().display()));
+    installed.filter(|path| path.starts_with(OWN_BMC_PREFIX)).for_each(|path| section.add_path(&path));
     let Some(zabbix) = platform.endpoints.zabbix.as_ref().filter(|_| platform.monitoring.is_some()) else {
         return Ok(section);
     };
@@ -61,20 +66,20 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         &format!("file:{PSK}"),
     ]
     .map(str::to_owned);
-    let mut settings = oneshot(setting);
-    for check in checks(platform, host) {
-        let prefix = [
-            &[MONITOR_CHECK.to_owned(), "--host".to_owned(), host.name.clone()][..],
-            &server,
-            &["--".to_owned()],
-        ];
-        settings += &exec_start(&[prefix.concat(), check].concat(), true);
-    }
+    section.add_source(URLS_CA, sources)?;
+    let monitor = [
+        &setting.tool("bareplane"),
+        "monitor",
+        "--host",
+        &host.name,
+        "--commands",
+        setting.tools_dir,
+        DOCUMENT,
+    ];
+    let settings = oneshot(setting) + &exec_start(&monitor, true);
     section.add(CHECKS_SERVICE, service("Send the platform's checks to Zabbix", &settings));
     section.add(CHECKS_TIMER, minutely_timer("Run the platform's checks every minute"));
-    if host.has_role(Role::ControlPlane) {
-        section.add(DOCUMENT, cluster_document(platform)?);
-    }
+    section.add_document(DOCUMENT, platform)?;
     let mut units = vec!["zabbix-agent.service", "bareplane-checks.timer"];
     if platform.bmc_poller().is_some_and(|poller| poller.name == host.name) {
         add_bmc_poller(&mut section, setting, &server)?;
@@ -105,59 +110,29 @@ fn agent_config(platform: &Platform, host: &Host, server: &str) -> cli::Result<S
     ))
 }
 
-/// Returns the command line of each check of the host's roles.
-fn checks(platform: &Platform, host: &Host) -> Vec<Vec<String>> {
-    let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
-    let mut checks = Vec::new();
-    if let Some(balancing) = platform.load_balancing.as_ref().filter(|_| host.has_role(Role::Lb)) {
-        let all_up = format!("up(apiservers) >= {}", platform.control_planes().count());
-        checks.push(
-            [words("lb-stats --socket"), vec![balancing.stats_socket.clone(), "--assert".to_owned(), all_up]]
-                .concat(),
-        );
-        let vips: String = platform.network.vips.iter().map(|vip| format!(" --vip {vip}")).collect();
-        checks.push(words(&format!("vip-status{vips}")));
+/// Gives the poller the own password and CA of a host's BMC, and points the record to them. If the operator's machine
+/// cannot read one, the poller keeps its copy, or else looks where the document says.
+fn provide_own_login(section: &mut Section, setting: &Setting, mut host: HostEntry) -> Option<HostEntry> {
+    let (bmc, [secret_path, ca_path]) = (host.bmc.as_mut()?, own_bmc_paths(&host.name));
+    for (reference, scheme, path) in
+        [(&mut bmc.password, "file:", secret_path), (&mut bmc.ca_file, "", ca_path)]
+    {
+        let earlier_copy = |_| std::fs::read(setting.root.join(&path[1..])).ok();
+        if let Some(content) = setting.sources.read(&path).unwrap_or_else(earlier_copy) {
+            section.add_path(&path);
+            section.add_secret(&path, content);
+            *reference = Some(format!("{scheme}{path}"));
+        }
     }
-    if host.has_role(Role::ControlPlane) {
-        let pki = "/etc/kubernetes/pki";
-        checks.push(words(&format!(
-            "etcd-check check --ca {pki}/etcd/ca.crt --cert {pki}/apiserver-etcd-client.crt \
-             --key {pki}/apiserver-etcd-client.key {DOCUMENT}"
-        )));
-        let skip = if platform.cluster.cni.is_some() { "" } else { " --skip calico" };
-        checks.push(words(&format!(
-            "cluster-verify run --kubeconfig /etc/kubernetes/admin.conf{skip} {DOCUMENT}"
-        )));
-    }
-    if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
-        checks.push(words("cert-expiry scan"));
-    }
-    if checks.is_empty() {
-        checks.push(words("systemctl is-system-running"));
-    }
-    checks
-}
-
-/// Returns the document without the sections that the checks do not read, which may hold a chart's secrets.
-fn cluster_document(platform: &Platform) -> cli::Result<String> {
-    let mut document = serde_json::to_value(platform).invalid("printing the document")?;
-    if let Some(sections) = document.as_object_mut() {
-        sections.retain(|name, _| {
-            ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
-        });
-    }
-    // It refers to an add-on.
-    if let Some(addon) = document.pointer_mut("/cluster/other_cni/addon") {
-        addon.take();
-    }
-    Ok(format!("{document:#}\n"))
+    Some(host)
 }
 
 fn add_bmc_poller(section: &mut Section, setting: &Setting, server: &[String]) -> cli::Result<()> {
     let Setting { platform, sources, .. } = setting;
-    let hosts = platform.host_entries().filter(|host| host.bmc.is_some());
+    let hosts = platform.host_entries().filter_map(|host| provide_own_login(section, setting, host));
     let hosts = hosts.map(|host| serde_json::to_string(&host).map(|line| line + "\n"));
-    section.add(BMC_HOSTS, hosts.collect::<Result<String, _>>().invalid("printing the hosts")?);
+    let hosts = hosts.collect::<Result<String, _>>().invalid("printing the hosts")?;
+    section.add(BMC_HOSTS, hosts);
     section.add_script(MONITOR_BMC, include_str!("../../../../scripts/monitor-bmc"));
     if !section.add_source(BMC_LIMITS, sources)? {
         section.add(BMC_LIMITS, MACHINE_LIMITS);

@@ -1,7 +1,10 @@
 //! The files of one section of the document.
 
+use std::path::Path;
+
+use cli::Context;
 use file_transaction::DesiredEntry;
-use platform::{Host, Platform};
+use platform::{Host, Maintenance, Packages, Platform};
 
 use crate::sources::Sources;
 
@@ -10,15 +13,18 @@ use crate::sources::Sources;
 pub(crate) enum Kind {
     Monitoring,
     Logging,
+    Backup,
+    Renewal,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 2] = [Self::Monitoring, Self::Logging];
+    pub(crate) const ALL: [Self; 4] = [Self::Monitoring, Self::Logging, Self::Backup, Self::Renewal];
 }
 
 pub(crate) struct Setting<'a> {
     pub(crate) platform: &'a Platform,
     pub(crate) host: &'a Host,
+    pub(crate) root: &'a Path,
     pub(crate) tools_dir: &'a str,
     pub(crate) sources: &'a Sources<'a>,
 }
@@ -41,29 +47,45 @@ const SECRET_MODE: u32 = 0o600;
 /// The files that a section wants on a host.
 pub(crate) struct Section {
     /// Every path that the section can have. Those without a file must not exist.
-    paths: &'static [&'static str],
-    files: Vec<(&'static str, Vec<u8>, u32)>,
+    paths: Vec<String>,
+    files: Vec<(String, Vec<u8>, u32)>,
 }
 
 impl Section {
-    pub(crate) fn new(paths: &'static [&'static str]) -> Self {
-        Self { paths, files: Vec::new() }
+    pub(crate) fn new(paths: &[&str]) -> Self {
+        Self { paths: paths.iter().map(|path| (*path).to_owned()).collect(), files: Vec::new() }
     }
 
-    pub(crate) fn add(&mut self, path: &'static str, content: impl Into<Vec<u8>>) {
-        self.files.push((path, content.into(), 0o644));
+    /// Adds a path whose name depends on the document.
+    pub(crate) fn add_path(&mut self, path: &str) {
+        if self.paths.iter().all(|known| known != path) {
+            self.paths.push(path.to_owned());
+        }
     }
 
-    pub(crate) fn add_script(&mut self, path: &'static str, content: &str) {
-        self.files.push((path, content.into(), 0o755));
+    pub(crate) fn add(&mut self, path: &str, content: impl Into<Vec<u8>>) {
+        self.files.push((path.to_owned(), content.into(), 0o644));
+    }
+
+    pub(crate) fn add_script(&mut self, path: &str, content: &str) {
+        self.files.push((path.to_owned(), content.into(), 0o755));
+    }
+
+    pub(crate) fn add_secret(&mut self, path: &str, content: Vec<u8>) {
+        self.files.push((path.to_owned(), content, SECRET_MODE));
     }
 
     /// Adds a staged file under its own name, if the document has it. Returns whether it does.
-    pub(crate) fn add_source(&mut self, path: &'static str, sources: &Sources) -> cli::Result<bool> {
-        let content = sources.read(path)?;
-        let is_present = content.is_some();
-        self.files.extend(content.map(|content| (path, content, SECRET_MODE)));
-        Ok(is_present)
+    pub(crate) fn add_source(&mut self, path: &str, sources: &Sources) -> cli::Result<bool> {
+        Ok(sources.read(path)?.map(|content| self.add_secret(path, content)).is_some())
+    }
+
+    /// Adds the document for a timer's command, without the sections whose free text may hold a secret.
+    pub(crate) fn add_document(&mut self, path: &str, platform: &Platform) -> cli::Result<()> {
+        let (maintenance, packages) = (Maintenance::default(), Packages::default());
+        let document = Platform { maintenance, packages, image_updates: None, ..platform.without_addons() };
+        self.add(path, serde_json::to_string_pretty(&document).invalid("printing the document")? + "\n");
+        Ok(())
     }
 
     pub(crate) fn has_file(&self, path: &str) -> bool {

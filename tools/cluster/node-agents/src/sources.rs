@@ -14,6 +14,12 @@ pub(crate) const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
 pub(crate) const BMC_SECRET: &str = "/etc/bareplane/agents/bmc-secret";
 pub(crate) const BMC_CA: &str = "/etc/bareplane/agents/bmc-ca.crt";
 pub(crate) const BMC_LIMITS: &str = "/etc/bareplane/agents/bmc-limits.yaml";
+pub(crate) const URLS_CA: &str = "/etc/bareplane/agents/urls-ca.crt";
+pub(crate) const BACKUP_SECRET: &str = "/etc/bareplane/agents/backup-secret";
+pub(crate) const BACKUP_CA: &str = "/etc/bareplane/agents/backup-ca.crt";
+pub(crate) const BACKUP_RECIPIENTS: &str = "/etc/bareplane/agents/backup-recipients";
+/// The start of the paths of each BMC's own password and CA.
+pub(crate) const OWN_BMC_PREFIX: &str = "/etc/bareplane/agents/bmc-of-";
 pub(crate) const SHIPPER_SECRET: &str = "/etc/bareplane/agents/shipper-secret";
 pub(crate) const SHIPPER_CA: &str = "/etc/bareplane/agents/shipper-ca.crt";
 
@@ -26,7 +32,7 @@ enum Origin {
 
 /// The origin of each file that hosts get from outside the document.
 pub(crate) struct Sources<'a> {
-    origins: Vec<(Kind, &'static str, Origin)>,
+    origins: Vec<(Kind, String, Origin)>,
     staged_dir: Option<&'a Path>,
 }
 
@@ -37,6 +43,11 @@ impl<'a> Sources<'a> {
         let mut origins = Vec::new();
         if let Some(monitoring) = &platform.monitoring {
             origins.push((Kind::Monitoring, PSK, Some(Origin::Secret(monitoring.psk.clone()))));
+            origins.push((
+                Kind::Monitoring,
+                URLS_CA,
+                monitoring.ca_file.as_ref().map(|path| Origin::File(path.into())),
+            ));
             if platform.bmc_poller().is_some() {
                 let login = platform.logins.get("bmc");
                 let limits = monitoring.limits.as_ref().map(|path| Origin::File(document_dir.join(path)));
@@ -49,6 +60,24 @@ impl<'a> Sources<'a> {
             origins.extend([
                 (Kind::Logging, SHIPPER_SECRET, secret(platform.shipper_login())),
                 (Kind::Logging, SHIPPER_CA, server_ca),
+            ]);
+        }
+        if let Some(offsite) = platform.offsite() {
+            let login = platform.logins.get("backup").filter(|_| offsite.url.starts_with("s3://"));
+            origins.extend([
+                (Kind::Backup, BACKUP_SECRET, secret(login)),
+                (Kind::Backup, BACKUP_CA, ca(login)),
+                (Kind::Backup, BACKUP_RECIPIENTS, Some(Origin::File(offsite.recipients_file.clone().into()))),
+            ]);
+        }
+        let mut origins: Vec<_> =
+            origins.into_iter().map(|(kind, path, origin)| (kind, path.to_owned(), origin)).collect();
+        let polled_hosts = platform.bmc_poller().map_or(&[][..], |_| &platform.hosts);
+        for (name, bmc) in polled_hosts.iter().filter_map(|host| Some((&host.name, host.bmc.clone()?))) {
+            let [secret_path, ca_path] = own_bmc_paths(name);
+            origins.extend([
+                (Kind::Monitoring, secret_path, bmc.password.map(Origin::Secret)),
+                (Kind::Monitoring, ca_path, bmc.ca_file.map(|path| Origin::File(path.into()))),
             ]);
         }
         let origins = origins.into_iter().filter_map(|(kind, path, origin)| Some((kind, path, origin?)));
@@ -80,11 +109,20 @@ impl<'a> Sources<'a> {
                     files::replace(&file, &content.unwrap_or_default(), &Attributes::mode(0o600))
                         .context(&context)?;
                 }
+                // A site may provide these on the poller itself.
+                Err(error) if path.starts_with(OWN_BMC_PREFIX) => {
+                    cli::warn(format!("{error}; the poller of the BMCs must already have it"));
+                }
                 Err(error) => problems.push(error),
             }
         }
         if problems.is_empty() { Ok(()) } else { Err(Error::invalid_all("", problems)) }
     }
+}
+
+/// Returns the paths on the poller for the password and the CA of a host's BMC.
+pub(crate) fn own_bmc_paths(host: &str) -> [String; 2] {
+    ["secret", "crt"].map(|extension| format!("{OWN_BMC_PREFIX}{host}.{extension}"))
 }
 
 fn file_name(path: &str) -> &str {

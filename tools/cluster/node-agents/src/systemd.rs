@@ -14,7 +14,7 @@ use records::{Action, Change, Finding, Rule, Severity};
 
 use crate::section::Kind;
 use crate::sources::{PSK, SHIPPER_CA, SHIPPER_SECRET};
-use crate::{TOOL, logging, monitoring};
+use crate::{TOOL, backup, logging, monitoring, renewal};
 
 const MARKER_DIR: &str = "/run/bareplane-agents";
 const SYSTEMCTL_TIMEOUT: Duration = Duration::from_mins(2);
@@ -29,7 +29,7 @@ pub(crate) struct Unit {
     name: &'static str,
     /// The files that it reads when it starts. It is wanted if the first exists.
     files: &'static [&'static str],
-    /// Whether a package brings it, so that it keeps running without our files.
+    /// Whether a package or node-step brings it, so that it keeps running without our files.
     is_packaged: bool,
 }
 
@@ -37,7 +37,7 @@ const fn unit(kind: Kind, name: &'static str, files: &'static [&'static str]) ->
     Unit { kind, name, files, is_packaged: false }
 }
 
-static UNITS: [Unit; 7] = [
+static UNITS: [Unit; 9] = [
     Unit {
         is_packaged: true,
         ..unit(
@@ -56,6 +56,8 @@ static UNITS: [Unit; 7] = [
     unit(Kind::Logging, "bareplane-logs-pods.service", &[logging::PODS_SERVICE, SHIPPER_SECRET, SHIPPER_CA]),
     unit(Kind::Logging, "bareplane-logs-metadata.service", &[logging::METADATA_SERVICE]),
     unit(Kind::Logging, "bareplane-heartbeat.timer", &[logging::HEARTBEAT_TIMER]),
+    Unit { is_packaged: true, ..unit(Kind::Backup, "bareplane-backup.timer", &[backup::DROP_IN]) },
+    unit(Kind::Renewal, "bareplane-renewal.timer", &[renewal::TIMER]),
 ];
 
 pub(crate) fn units_of(kinds: &[Kind]) -> impl Iterator<Item = &'static Unit> {

@@ -279,7 +279,12 @@ fn read_machine(
     }
     let route = access.route(machine, cycle)?;
     let session = sessions.and_then(|sessions| sessions.take(&machine.name));
-    let bmc = Bmc::open(&route.url, &route.options, session).map_err(|error| match error.code {
+    let opened = Bmc::open(&route.url, &route.options, session.clone());
+    // A BMC that is too busy to answer has not taken the logout either, and its session lives on.
+    if let (Err(_), Some(sessions), Some(session)) = (&opened, sessions, session) {
+        sessions.keep(&machine.name, session);
+    }
+    let bmc = opened.map_err(|error| match error.code {
         "tls" if error.message.contains("no common TLS cipher") => error.hint(
             "for an old BMC, set `legacy_ciphers: true` in its login; or give --cert-file and --key-file",
         ),

@@ -24,13 +24,14 @@
 //!
 //! The template needs Zabbix 6.0 or later. It has items, and triggers for the machine's own limits and
 //! health; a value equal to a limit is within it. The trigger for a machine that is silent, or never read
-//! completely, needs no discovery. Interface counters are shown as rates, from the second reading on. The second
-//! template in the file, `Bareplane checks`, is for `monitor-check`.
+//! completely, needs no discovery. Interface counters are shown as rates, from the second reading on. The file's
+//! other templates are `Bareplane checks` for `monitor-check`, and `Bareplane platform` for `bareplane monitor`. In all
+//! three, the macro `{$BAREPLANE.SENDERS}` has the addresses that may send; by default, any.
 //!
 //! # Missing values
-//! A partial reading discovers all that was read. With `--state`, the discovery also keeps what was missed. Without
-//! it, Zabbix counts those items as lost: the template deletes them after 30 days. A target without values gets no
-//! discovery. Parts that are absent or off are left out.
+//! With `--state`, a partial reading discovers all that was read, and keeps what was missed. Without it, such a reading
+//! gets no discovery, since Zabbix would delete the items that it lacks. Nor does a target without values. Parts that are
+//! absent or off are left out.
 //!
 //! With `--state` and `--passthrough`, each power supply, fan and drive also gets the metric `part_present`. If one
 //! disappears, its problem stays until it returns, or until someone closes the problem in Zabbix.
@@ -38,7 +39,7 @@
 //! A discovery must have all metrics of its target: send several sources through one run.
 //!
 //! # Exit status
-//! 0 every target has its discovery; 1 some have none, or a partial one without `--state`: a message names each;
+//! 0 every target has its discovery; 1 some have none: a message names each;
 //! 2 invalid arguments or records, or no metrics; 3 the state is locked, or cannot be saved.
 
 // `read_input` groups the records into a `Target` each, and `discovery` converts that to rows of Zabbix macros.
@@ -109,7 +110,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let has_state = args.state.path().is_some();
     let (targets, passthrough) =
         read_input(args, (has_state && args.passthrough).then_some(&mut state.parts))?;
-    let (target_count, mut printed_count, mut may_lose_items) = (targets.len(), 0, false);
+    let (target_count, mut printed_count) = (targets.len(), 0);
     if target_count == 0 {
         return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
@@ -126,9 +127,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         };
         if let Some(reason) = partial_reason {
-            may_lose_items = true;
-            let hint = "with --state FILE, the discovery keeps the items that a reading missed";
-            cli::warn_with_hint(format!("partial discovery of {name}: {reason}"), hint);
+            let hint =
+                "with --state FILE, a partial reading is discovered, and the items that it missed stay";
+            cli::warn_with_hint(format!("no discovery of {name}: {reason}"), hint);
+            continue;
         }
         if has_state {
             state.rows.insert(name.clone(), serde_json::to_string(&rows).unwrap_or_default());
@@ -152,7 +154,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.emit(&serde_json::from_str::<Value>(&record).invalid("printing the records")?)?;
     }
     args.state.commit(out, STATE_VERSION, &state)?;
-    Ok(Answer::from(printed_count == target_count && !may_lose_items))
+    Ok(Answer::from(printed_count == target_count))
 }
 
 /// Reads the input. Returns the metrics by target, and the records to print with `--passthrough`.

@@ -68,6 +68,23 @@ pub(crate) fn desired_host(
     Ok(host)
 }
 
+/// Returns the default group of a cluster's hosts.
+pub(crate) fn cluster_group(cluster: &str) -> String {
+    format!("Bareplane/{cluster}")
+}
+
+/// Returns the host that stands for a whole cluster.
+pub(crate) fn cluster_host(cluster: &str, template: &str, psk: Option<&Psk>) -> Host {
+    let mut host = Host::default();
+    host.add(Section::Groups, &cluster_group(cluster));
+    host.add(Section::Templates, template);
+    host.add_tag(OWNER_TAG, cluster);
+    if let Some(psk) = psk {
+        host.insert(Section::Macros, PSK_MACRO, Content::Text { value: psk.fingerprint() });
+    }
+    host
+}
+
 /// Returns a placeholder that is empty for every record. It is probably a typo, and would silently expand to
 /// nothing.
 pub(crate) fn find_unknown_placeholder<'a>(

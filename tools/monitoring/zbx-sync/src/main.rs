@@ -70,6 +70,17 @@
 //! # Templates
 //! `--import` creates and updates the file's templates, and deletes nothing in them. `undo` leaves them.
 //!
+//! # Messages
+//! `notify apply --platform FILE` creates an action, a user without access to the frontend, its group and its media
+//! types, all named `Bareplane CLUSTER (zbx-sync)`. It needs a super administrator. The action sends the start and the
+//! end of each problem of the group `Bareplane/CLUSTER` from the severity warning, except the Linux template's notices
+//! that a host has restarted, is away or has new packages. Without `monitoring.notify`, it deletes these objects. It
+//! changes no others, and has no undo. Disable none of them: for a pause, use a maintenance period.
+//!
+//! `check`, `plan` and `apply` warn if no enabled action for the group runs a command, or reaches a user with enabled
+//! media. An action's other conditions and the users' permissions are not judged. `notify test` raises a problem on
+//! the host `cluster NAME` through the server's port for values, waits for its messages, and ends it.
+//!
 //! # Exit status
 //! 0 everything is in line with the records, or was changed; 1 changes pending (`check`, `plan`), findings,
 //! or `undo` refuses; 2 invalid arguments or records, a host that zbx-sync did not create, or access denied;
@@ -82,6 +93,7 @@ mod document;
 mod entry;
 mod host;
 mod import;
+mod notify;
 mod psk;
 mod reply;
 mod request;
@@ -94,7 +106,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args as Group, Parser};
-use cli::{Answer, Context, Error, Input, Out, read_secret};
+use cli::{Answer, Error, Input, Out, read_secret};
 use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{ConnectionArgs, Url};
@@ -120,7 +132,15 @@ const TEMPLATE_RULE: Rule = Rule::new(
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    command: ObjectCommand<SyncOptions>,
+    command: Command,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    #[command(flatten)]
+    Hosts(Box<ObjectCommand<SyncOptions>>),
+    /// Set up, check or test the messages of `monitoring.notify`
+    Notify(Box<notify::NotifyArgs>),
 }
 
 /// Options for the Zabbix API and for the desired hosts.
@@ -138,6 +158,9 @@ struct SyncOptions {
     /// Existing template to link only the hosts with a BMC to; can be repeated
     #[arg(long = "bmc-template", value_name = "NAME")]
     bmc_templates: Vec<String>,
+    /// Add the host `cluster NAME` for each cluster, linked to this template alone
+    #[arg(long, value_name = "NAME")]
+    cluster_template: Option<String>,
     /// Host tag; can be repeated
     #[arg(long = "tag", value_name = "NAME=TEXT")]
     tags: Vec<Assignment>,
@@ -218,7 +241,14 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let sync_options = match &args.command {
+    match &args.command {
+        Command::Hosts(command) => sync_hosts(command, out),
+        Command::Notify(options) => notify::run(options, out),
+    }
+}
+
+fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Result {
+    let sync_options = match command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
             Some(job.options())
         }
@@ -231,21 +261,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if let Some(file) = options.import.as_ref().filter(|_| !is_undoing) {
             let import = Import::read(file, &store.server)?;
             pending = import.changes(&store.server)?;
-            if !pending.is_empty() && matches!(args.command, ObjectCommand::Apply { .. }) {
+            if !pending.is_empty() && matches!(command, ObjectCommand::Apply { .. }) {
                 import.apply(&store.server)?;
                 imported = std::mem::replace(&mut pending, import.changes(&store.server)?);
             }
         }
         if pending.is_empty() {
-            let names = options.templates.iter().chain(&options.bmc_templates).map(String::as_str);
+            let names = options
+                .templates
+                .iter()
+                .chain(&options.bmc_templates)
+                .chain(&options.cluster_template)
+                .map(String::as_str);
             store.server.templates(&names.collect::<Vec<_>>())?;
         }
         Ok(store)
     };
-    let result =
-        args.command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options));
+    let result = command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options));
     imported.iter().try_for_each(|change| out.emit(change))?;
-    if matches!(args.command, ObjectCommand::Plan(_)) {
+    if matches!(command, ObjectCommand::Plan(_)) {
         pending.iter().try_for_each(|change| out.emit(change))?;
     } else {
         out.emit_findings(pending.iter().map(|change| TEMPLATE_RULE.pass_if(&change.target, false)))?;
@@ -254,7 +288,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
-    let url = options.url.to_string();
     let mut secrets = BTreeMap::new();
     let macro_secrets =
         options.macros.iter().filter_map(|entry| Some((entry.name.as_str(), entry.secret.as_ref()?)));
@@ -267,15 +300,7 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
         }
         secrets.insert(name.to_owned(), secret_text);
     }
-    let (access, deadline, stop) = (&options.access, cycle.deadline, cycle.stop.clone());
-    let policy = zabbix::RetryPolicy {
-        request_timeout: *access.request_timeout,
-        max_attempts: access.tries,
-        deadline,
-        stop,
-    };
-    let api = zabbix::Api::open(&url, access.client_options()?, access.login()?, access.token()?, policy);
-    let server = Server { api: api.context(format!("asking {url}"))?, url };
+    let server = Server::open(&options.url, &options.access, cycle)?;
     let (is_renewing, is_pruning) = (options.renew_secrets && !is_undoing, options.prune);
     Ok(Store {
         server,
@@ -310,6 +335,12 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
                 format!("reading {input}"),
                 format!("{} is listed twice", record.name),
             ));
+        }
+    }
+    if let Some(template) = &options.cluster_template {
+        for record in &records {
+            let host = document::cluster_host(&record.cluster, template, psk.as_ref());
+            hosts.insert(host_records::cluster_host_name(&record.cluster), host.to_value());
         }
     }
     Ok(hosts.into_iter().map(|(name, object)| DesiredObject { name, object: Some(object) }).collect())

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use cli::{Context, Error, Result};
+use http_options::{ConnectionArgs, Url};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
-use zabbix::Api;
+use zabbix::{Api, RetryPolicy};
 
 use crate::host::OWNER_TAG;
 use crate::reply::{HostGroup, HostName, HostReply, LiveHost};
@@ -25,6 +26,7 @@ pub(crate) struct Server {
 struct Checks {
     host: String,
     items: Option<Vec<Check>>,
+    #[serde(alias = "discoveryRules")]
     discoveries: Option<Vec<Check>>,
     triggers: Option<Vec<Check>>,
     #[serde(rename = "httpTests")]
@@ -59,7 +61,19 @@ struct Template {
 }
 
 impl Server {
-    fn query_list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
+    pub(crate) fn open(url: &Url, access: &ConnectionArgs, cycle: &cli::RunContext) -> Result<Self> {
+        let (url, deadline, stop) = (url.to_string(), cycle.deadline, cycle.stop.clone());
+        let policy = RetryPolicy {
+            request_timeout: *access.request_timeout,
+            max_attempts: access.tries,
+            deadline,
+            stop,
+        };
+        let api = Api::open(&url, access.client_options()?, access.login()?, access.token()?, policy);
+        Ok(Self { api: api.context(format!("asking {url}"))?, url })
+    }
+
+    pub(crate) fn query_list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
         self.api.query(method, parameters).context(format!("asking {}", self.url))
     }
 
@@ -131,9 +145,10 @@ impl Server {
     /// Lists the items, discovery rules, triggers and web scenarios of hosts (`host.get`) or templates
     /// (`template.get`). For a host, inherited and discovered ones are omitted.
     pub(crate) fn checks(&self, method: &str, names: &[&str]) -> Result<BTreeSet<String>> {
+        let rules = if self.api.version() >= (7, 4) { "selectDiscoveryRules" } else { "selectDiscoveries" };
         let parameters = json!({
             "output": ["host"], "filter": {"host": names},
-            "selectItems": ["key_", "templateid", "flags"], "selectDiscoveries": ["key_", "templateid"],
+            "selectItems": ["key_", "templateid", "flags"], rules: ["key_", "templateid"],
             "selectTriggers": ["description", "templateid", "flags"], "selectHttpTests": ["name", "templateid"],
         });
         let is_defined_here = |check: &Check| {

@@ -100,7 +100,7 @@ pub(crate) fn locate(name: &str) -> Option<PathBuf> {
 /// Prepares one of Bareplane's commands. A flow finds its siblings even if they are not in the PATH.
 pub(crate) fn command(name: &str) -> Result<Command> {
     let Some(entry) = entries().find(|entry| entry.name == name) else {
-        let names = entries().map(|entry| entry.name).chain(["help", "init", "status", "history"]);
+        let names = entries().map(|entry| entry.name).chain(["help", "init", "status", "monitor", "history"]);
         let hint = platform::closest(name, names).map_or_else(
             || format!("`bareplane help {}` searches by keyword", quoting::shell_word(name)),
             |similar| format!("did you mean {similar}?"),

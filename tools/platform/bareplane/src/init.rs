@@ -16,6 +16,7 @@ use crate::init_pipeline::{self, PipelineArgs};
 
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
 const SECTIONS: &str = include_str!("../templates/sections.yaml");
+const UPKEEP: &str = include_str!("../templates/upkeep.yaml");
 const CI: &str = include_str!("../../../../tests/fixtures/examples/ci.yaml");
 /// The networks for pods and for services. The first pair that no host's network overlaps is used.
 const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
@@ -45,7 +46,7 @@ pub(crate) struct InitArgs {
     /// Name of the cluster or pipeline
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
-    /// Switch on add-ons, monitoring, logging and image updates, as in the guide to the whole platform
+    /// Switch on add-ons, monitoring, logging, image updates, off-site backups and renewal, as in the guide to the whole platform
     #[arg(long)]
     full: bool,
     /// Hosts that become balancers, as ssh reaches them
@@ -135,15 +136,15 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         return Err(Error::invalid(context, "it exists").hint("name another file with --out"));
     }
     let text = match args.document {
-        Document::Platform if args.control_plane.is_empty() => {
-            render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok(), &[])?
-                + &render_sections(args.full)
-        }
+        Document::Platform if args.control_plane.is_empty() => with_sections(
+            &render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok(), &[])?,
+            args.full,
+        ),
         Document::Platform => {
             let hosts = discover_hosts(args)?;
             let text = render_platform(&args.name, &hosts, args.vip, &login_method(args, &path)?)?;
             warn_of_missing_settings(&hosts, &text);
-            text + &render_sections(args.full)
+            with_sections(&text, args.full)
         }
         Document::Pipeline => init_pipeline::render(&args.name, &args.pipeline)?,
         Document::Ci => CI.to_owned(),
@@ -336,11 +337,15 @@ fn render_platform(
     Err(Error::invalid_all("describing the hosts", reasons))
 }
 
-/// Returns the optional sections, in effect or as comments.
-fn render_sections(are_enabled: bool) -> String {
-    let prefix = |line: &str| if are_enabled || line.is_empty() || line.starts_with('#') { "" } else { "#" };
-    let sections = SECTIONS.replace("@release@", env!("CARGO_PKG_VERSION"));
-    sections.lines().map(|line| format!("{}{line}\n", prefix(line))).collect()
+/// Adds the optional keys and sections, in effect or as comments.
+fn with_sections(platform: &str, are_enabled: bool) -> String {
+    let prefix = |line: &str| {
+        if are_enabled || line.is_empty() || line.trim_start().starts_with('#') { "" } else { "#" }
+    };
+    let render =
+        |text: &str| text.lines().map(|line| format!("{}{line}\n", prefix(line))).collect::<String>();
+    platform.replace("# @upkeep@\n", &render(UPKEEP))
+        + &render(&SECTIONS.replace("@release@", env!("CARGO_PKG_VERSION")))
 }
 
 fn login_entries(facts: &Facts) -> Vec<String> {
@@ -377,8 +382,10 @@ mod tests {
 
     #[test]
     fn every_optional_section_is_valid_once_it_is_uncommented() {
-        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap()
-            + &render_sections(false);
+        let text = with_sections(
+            &render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap(),
+            false,
+        );
         let uncomment = |line: &str| {
             line.strip_prefix('#')
                 .filter(|rest| !rest.starts_with(' ') || rest.starts_with("  "))
@@ -389,7 +396,7 @@ mod tests {
         assert!(
             platform.monitoring.is_some() && platform.logging.is_some() && platform.image_updates.is_some()
         );
-        assert!(!platform.addons.is_empty());
+        assert!(!platform.addons.is_empty() && platform.offsite().is_some());
     }
 
     #[test]

@@ -46,25 +46,36 @@
 //! insist on sntrup761, make it the only entry of `KexAlgorithms`.
 //!
 //! - `hosts`: each one accepts the login. A disk warns from 85 % of its space or inodes, and fails from 98 %.
+//!   No roll has stopped half way, and no operation has waited for 45 minutes.
 //! - `balancers`: haproxy and keepalived run and reach all their servers; one balancer holds each address.
-//! - `etcd`: the checks of etcd-check(1); the backup timer works, and a daily backup is at most two days old.
-//! - `nodes`: the checks of cluster-verify(1), versions included, but not traffic, which starts pods.
+//! - `etcd`: the checks of etcd-check(1); the backup timer works, and a daily backup and its off-site copy are
+//!   at most two days old.
+//! - `nodes`: the checks of cluster-verify(1), with components and kubelets, but not traffic, which starts pods.
 //!   Instead each node connects to the DNS pods, unless `cluster.skip_checks` has traffic.
-//! - `certificates`: the checks of cert-expiry(1) on every node.
+//! - `certificates`: the checks of cert-expiry(1) on every node; the timer of their renewal works.
 //! - `hardware`: the poller's last readings are at most five minutes old, and within their limits. Without
 //!   `monitoring`, the BMCs are read directly if the document has their login.
-//! - `monitoring`: the agents run, and Zabbix has accepted each host's checks in the last five minutes.
+//! - `monitoring`: the agents run, and Zabbix has accepted each host's checks in the last five minutes. It
+//!   warns if Zabbix would tell nobody.
 //! - `logs`: the shippers run, and Elasticsearch has a heartbeat of each host from the last five minutes.
 //! - `kafka`: no consumer group has lost messages, or exceeds the limits of a `--pipeline`.
 //! - `rollouts`: deployments, stateful sets and daemon sets have their pods, the last run of each cron job has
-//!   succeeded, and Argo CD's applications are healthy.
+//!   succeeded, and Argo CD's applications are healthy; the check workloads of cluster-verify(1).
+//! - `urls`: those of `monitoring.urls` respond to a control plane, and their certificates stay valid.
+//! - `pipelines`: on hosts with the units of dag-render(1), no step has failed, is stopped or keeps restarting.
 //!
 //! Last come notes on single points of failure, from the check redundancy of cluster-verify(1). As records they are
 //! findings with the severity `info`. They affect neither an area's status nor the exit status, and Zabbix gets none.
 //!
 //! `--format html` prints a page, and `prometheus` the gauge `bareplane_area_status` for a textfile collector.
-//! `zabbix` prints values for zbx-send(1), for a Zabbix host that has the cluster's name and the template
-//! `Bareplane checks`.
+//! `zabbix` prints values for zbx-send(1), for a site without the section `monitoring`. Create a Zabbix host with the
+//! cluster's name and the template `Bareplane checks` for them.
+//!
+//! # Monitor
+//! With `monitoring`, a timer runs `monitor` on each host every minute, as root. It runs that host's checks of `status`,
+//! prints the values, and sends them to Zabbix. The first control plane whose API port is open also sends the problems
+//! of the whole cluster, to the Zabbix host `cluster NAME`. The hosts have no login to Kafka, and none that may search
+//! the logs; they check that the log servers respond instead. The status is 0 if Zabbix has the result, else 3.
 //!
 //! # History
 //! `history` lists the undo journals of all hosts and of this machine, oldest first, each with the command that
@@ -121,6 +132,8 @@ enum Command {
     Init(init::InitArgs),
     /// Check the health of the whole platform
     Status(status::StatusArgs),
+    /// Check this host, and send its problems to Zabbix; for the timer of `monitoring`
+    Monitor(status::monitor::MonitorArgs),
     /// List what was applied, where and when
     History(history::HistoryArgs),
     #[command(external_subcommand)]
@@ -173,6 +186,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         },
         Some(Command::Init(options)) => init::run(options, out),
         Some(Command::Status(options)) => status::run(options, args.format.unwrap_or(by_terminal), out),
+        Some(Command::Monitor(options)) => status::monitor::run(options, out),
         Some(Command::History(options)) => history::run(options, is_text(by_terminal)?, out),
         Some(Command::Other(argv)) => {
             // The parser has replaced typographic dashes, which the other command's data must keep.

@@ -18,7 +18,7 @@ const MAX_OUTPUT_BYTES: usize = 1 << 30;
 const MAX_PARALLEL_LOGINS: &str = "200";
 
 /// The platform document, and the way to its hosts.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct RemoteArgs {
     #[arg(
         value_name = "PLATFORM",
@@ -63,6 +63,11 @@ impl HostResult {
 }
 
 impl RemoteArgs {
+    /// Returns the options of an operator who has `platform.yaml`, for hosts with their commands in this directory.
+    pub(crate) fn for_hints(commands: &str) -> Self {
+        Self { default_commands: Some(commands.to_owned()).into(), ..Self::default() }
+    }
+
     pub(crate) fn path(&self) -> PathBuf {
         let path = self
             .file

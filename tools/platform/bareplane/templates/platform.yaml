@@ -15,6 +15,7 @@ cluster:
   cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
   # A silent node loses its traffic after 20 s, and its pods 30 s later. `standard` waits 50 s, then 5 minutes.
   failover: fast
+# @upkeep@
 #  registry_mirrors: {docker.io: ["https://mirror.lan"]}
 
 network:

@@ -1,32 +1,72 @@
-# The checks of `bareplane status` on one host. It prepends the variables; the arguments are the host's name and roles.
+# The checks of `bareplane status` and `monitor` on one host. They prepend the variables; the arguments are the host's
+# name and roles.
 # Each line of output starts with the name of its probe and a tab. A probe's last line is `exit STATUS`.
 # shellcheck shell=bash disable=SC2154
 set -u
 export LC_ALL=C PATH=$COMMANDS:$PATH:/usr/sbin:/sbin KUBECONFIG=/etc/kubernetes/admin.conf
-PKI=/etc/kubernetes/pki
+PKI=/etc/kubernetes/pki AGENTS=/etc/bareplane/agents MONITOR=/var/lib/bareplane/monitor
 
 # probe NAME COMMAND…: runs it in the background. Lines are written whole, so that those of other probes do not mix in.
 probe() {
   { "${@:2}" 2>&1; printf '\nexit %s\n' $?; } | awk -v name="$1" 'length { print name "\t" substr($0, 1, 3900); fflush() }' &
 }
 
-with_document() { "$@" - <<<"$DOCUMENT"; }
+# A here-string could need room on a full disk.
+with_document() { printf '%s\n' "$DOCUMENT" | "$@" -; }
+
+# with_rates NAME ARGUMENT…: runs cluster-verify, with the earlier readings if a timer keeps them.
+with_rates() {
+  if [ -d "$RATES_DIR" ]; then set -- "$@" --state "$RATES_DIR/$1"; fi
+  with_document cluster-verify "${@:2}"
+}
+
+# urls CA URL…
+urls() {
+  if [ -e "$1" ]; then set -- "$@" --ca-file "$1"; fi
+  cluster-verify urls --timeout "$CHECK_TIMEOUT" "${@:2}"
+}
 
 # age FILE…: prints the age of the newest file in seconds, if there is one.
 age() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | { ! read -r time || echo "$((EPOCHSECONDS - time))"; }; }
 
-units() {
-  systemctl show --property=Id,ActiveState,Result haproxy keepalived zabbix-agent bareplane-{backup,checks,hardware,heartbeat}.timer \
-    bareplane-{backup,logs-journal,logs-pods}.service |
-    awk -v RS= -v FS='\n' '{ for (i = 1; i <= NF; i++) { split($i, pair, "="); unit[pair[1]] = pair[2] }
-      print unit["Id"], unit["ActiveState"], unit["Result"] }'
+# show PROPERTY,… UNIT…: prints a line for each unit.
+show() {
+  systemctl show --property="$1" "${@:2}" | awk -v RS= -v FS='\n' -v list="$1" '{ split("", unit); count = split(list, names, ",")
+    for (i = 1; i <= NF; i++) { split($i, pair, "="); unit[pair[1]] = pair[2] }
+    for (i = 1; i <= count; i++) printf "%s%s", unit[names[i]] == "" ? "-" : unit[names[i]], i < count ? " " : "\n" }'
 }
 
+units() {
+  show Id,ActiveState,Result,LoadState haproxy keepalived zabbix-agent bareplane-{backup,checks,hardware,heartbeat,renewal}.timer \
+    bareplane-{backup,logs-journal,logs-pods,logs-metadata,renewal}.service
+}
+
+# The units of pipelines, as dag-render names them.
+steps() {
+  echo "uptime $(cut -d. -f1 /proc/uptime)"
+  show Id,ActiveState,Type,NRestarts,ExecMainStartTimestampMonotonic --all 'bareplane-*.*.service' 'bareplane-*.target'
+}
+
+# Prints `running` while a flow or a roll holds its lock, and then the journal of the last roll.
+operation() {
+  local lock
+  for lock in /run/bareplane/{cluster,node-roll}.lock; do [ ! -e $lock ] || flock -ns $lock true || echo running; done
+  cat /var/lib/bareplane/node-roll/journal.json 2>/dev/null || true
+}
+
+# shellcheck disable=SC2046 # our own names
 ages() {
   echo "backup $(age "$BACKUP_DIR"/*.tar)"
-  echo "sent $(age /var/lib/bareplane/monitor/sent)"
-  echo "monitoring $(age /etc/bareplane/agents/zabbix.psk)"
-  echo "readings $(age /var/lib/bareplane/monitor/readings)"
+  echo "sent $(age $MONITOR/sent)"
+  echo "monitoring $(age $AGENTS/zabbix.psk)"
+  echo "readings $(age $MONITOR/readings)"
+  echo "offsite $(age "$BACKUP_DIR/.offsite")"
+  echo "offsite-settings $(age $AGENTS/backup.json)"
+  echo "progress $(age /run/bareplane/cluster.lock /var/lib/bareplane/node-roll/journal.json)"
+  # shellcheck disable=SC2046 # our own names
+  echo "damaged $(age $(find /var/lib/bareplane/shipper /var/lib/node-logs -name '*.damaged' 2>/dev/null))"
+  # shellcheck disable=SC2046 # likewise
+  echo "rejected $(age $(find /var/lib/bareplane/shipper /var/lib/node-logs -name 'rejected*' -size +0 2>/dev/null))"
   echo "batch $(find /var/lib/bareplane/shipper /var/lib/node-logs -name '*.batch' -mmin +5 -exec stat -c %Y {} + 2>/dev/null | sort -n | { ! read -r time || echo "$((EPOCHSECONDS - time))"; })"
 }
 
@@ -57,11 +97,18 @@ pods() {
 }
 
 hardware() {
-  local readings=/var/lib/bareplane/monitor/readings
+  local readings=$MONITOR/readings
   [ -e $readings ] || return 0
   grep -h '^{"record":"scrape"' $readings
-  grep -v '^{"record":"scrape"' $readings | thresh -q --findings-only /etc/bareplane/agents/bmc-limits.yaml
+  # The poller's own run of thresh has the state for delays and hysteresis. Earlier releases did not save its findings.
+  if [ -e $MONITOR/findings ]; then
+    sed '/"check":"scrape-up"/d' $MONITOR/findings
+  else
+    grep -v '^{"record":"scrape"' $readings | thresh -q --findings-only $AGENTS/bmc-limits.yaml
+  fi
 }
+
+machine_limits() { echo '{"version": 1, "limits": [{"from": "machine"}]}' | thresh -q --findings-only - $MONITOR/readings; }
 
 # list KINDS FIELD…: prints the kind, namespace, name and these fields of each object, between bars.
 list() {
@@ -73,7 +120,8 @@ list() {
 workloads() {
   list deployments,statefulsets,daemonsets,cronjobs .spec.replicas .status.{availableReplicas,updatedReplicas} \
     .status.{desiredNumberScheduled,numberAvailable} '.status.conditions[?(@.type=="Progressing")].reason' \
-    .status.{lastScheduleTime,lastSuccessfulTime} '.status.active[*].name'
+    .status.{lastScheduleTime,lastSuccessfulTime} '.status.active[*].name' \
+    .metadata.generation .status.{observedGeneration,updatedNumberScheduled,numberMisscheduled}
 }
 
 applications() { list applications.argoproj.io .status.{health,sync}.status; }
@@ -85,6 +133,10 @@ main() {
   probe ages ages
   probe disks disks
   probe shippers shippers
+  probe steps steps
+  probe operation operation
+  [ "$2" = worker ] || probe components with_rates components components --host "$1" --timeout "${CONNECT_SECONDS}s"
+  [ ${#LOG_SERVERS[@]} = 0 ] || probe log-servers urls $AGENTS/shipper-ca.crt "${LOG_SERVERS[@]}"
   if [[ ,$2, == *,lb,* ]]; then
     probe haproxy lb-stats show --socket "$SOCKET" --timeout "$CHECK_TIMEOUT"
     probe vip vip-status "${VIPS[@]/#/--vip=}" --timeout "$CHECK_TIMEOUT"
@@ -93,7 +145,11 @@ main() {
     probe etcd with_document etcd-check check --ca $PKI/etcd/ca.crt --cert $PKI/apiserver-etcd-client.crt \
       --key $PKI/apiserver-etcd-client.key --timeout "$CHECK_TIMEOUT"
     probe nodes with_document cluster-verify run --checks "$NODE_CHECKS" --timeout "$CHECK_TIMEOUT"
-    probe redundancy with_document cluster-verify run --checks redundancy --timeout "$CHECK_TIMEOUT"
+  fi
+  if [[ " ${OBSERVERS[*]} " == *" $1 "* && $MODE != standby ]]; then
+    probe objects with_rates kubelets run --checks workloads,kubelets --timeout "$CHECK_TIMEOUT"
+    [ ${#URLS[@]} = 0 ] || probe urls urls $AGENTS/urls-ca.crt "${URLS[@]}"
+    [ "$MODE" != status ] || probe redundancy with_document cluster-verify run --checks redundancy --timeout "$CHECK_TIMEOUT"
     probe workloads workloads
     probe applications applications
   fi
@@ -102,6 +158,7 @@ main() {
     probe pods pods
   fi
   [ "$1" != "$POLLER" ] || probe hardware hardware
+  [[ $1 != "$POLLER" || $MODE = status ]] || probe machine-limits machine_limits
   wait
 }
 main "$@" </dev/null

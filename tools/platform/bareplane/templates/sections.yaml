@@ -13,6 +13,7 @@ logins:
   kibana: {user: admin, password: "env:ELASTIC_PASSWORD", ca_file: /etc/bareplane/ca.crt}
   charts: {token: "env:CHARTS_TOKEN", ca_file: /etc/bareplane/ca.crt}
   registry: {ca_file: /etc/bareplane/ca.crt}
+  backup: {user: bareplane, password: "env:BACKUP_SECRET_KEY", ca_file: /etc/bareplane/ca.crt}
   bmc: {user: root, password: "env:BMC_PASSWORD", ca_file: /etc/bareplane/ca.crt}
 
 # Installed in this order. metallb, elastic and kafka are known by name too; others need a chart or a manifest.
@@ -24,6 +25,11 @@ addons:
 # A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key.
 monitoring:
   psk: file:/etc/bareplane/zabbix.psk
+  # Who is told of a problem. `webhook: env:NAME` posts to a chat or a pager.
+  notify:
+    mail: {server: "mail.lan:587", from: zabbix@shop.lan, to: [oncall@shop.lan]}
+  # Your own sites, such as https://shop.lan/health.
+  urls: []
 
 # The logs of all pods and the journals of all hosts. Without `image`, systemd units ship both.
 logging:

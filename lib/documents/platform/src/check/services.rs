@@ -12,6 +12,24 @@ impl Validator<'_> {
     pub(super) fn check_services(&self) {
         self.check_monitoring();
         self.check_logging();
+        let has_keys = self.platform.logins.get("backup").is_some_and(|login| login.password.is_some());
+        if self.platform.offsite().is_some_and(|offsite| offsite.url.starts_with("s3://")) && !has_keys {
+            self.report(
+                "cluster.backup.offsite",
+                "S3 needs logins.backup, with the access key as user and the secret key as password",
+            );
+        }
+        if self
+            .platform
+            .logins
+            .get("mail")
+            .is_some_and(|login| login.ca_file.is_some() || login.token.is_some())
+        {
+            self.report(
+                "logins.mail",
+                "expected only user and password; the Zabbix server verifies with its own CAs",
+            );
+        }
         let mut names = BTreeSet::new();
         for (index, addon) in self.platform.addons.iter().enumerate() {
             if !names.insert(&addon.name) {

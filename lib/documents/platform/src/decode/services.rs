@@ -5,7 +5,9 @@ use std::num::NonZeroU32;
 use yaml::{Field, Value};
 
 use crate::model::{Endpoints, Zabbix};
-use crate::services::{Addon, ImageUpdates, LOGIN_NAMES, Logging, Login, Logins, Monitoring, WatchedImage};
+use crate::services::{
+    Addon, ImageUpdates, LOGIN_NAMES, Logging, Login, Logins, Mail, Monitoring, Notify, WatchedImage,
+};
 use crate::{defaults, rules};
 
 /// Helm's limit for the name of a release.
@@ -79,9 +81,53 @@ pub(super) fn decode_monitoring(field: &Field) -> Option<Monitoring> {
         templates: keys.optional_or("templates", defaults::zabbix_templates(), |f| f.list(line)),
         bmc_poller: keys.optional("bmc_poller", rules::dns_label),
         limits: keys.optional("limits", line),
+        urls: keys.optional_or("urls", Vec::new(), |f| f.list(rules::url)),
+        ca_file: keys.optional("ca_file", rules::path),
+        notify: keys.optional("notify", decode_notify),
     };
     keys.finish();
     Some(monitoring)
+}
+
+fn decode_notify(field: &Field) -> Option<Notify> {
+    let mut keys = field.mapping()?;
+    let notify = Notify {
+        mail: keys.optional("mail", decode_mail),
+        webhook: keys.optional("webhook", rules::secret_reference),
+    };
+    keys.finish();
+    if ["mail", "webhook"].iter().all(|key| field.value().to_json()[key].is_null()) {
+        field.report("expected mail, webhook or both");
+    }
+    Some(notify)
+}
+
+fn decode_mail(field: &Field) -> Option<Mail> {
+    let mut keys = field.mapping()?;
+    let recipients = |f: &Field| {
+        if matches!(f.value(), Value::List(items) if items.is_empty()) {
+            f.report("at least one address is required");
+        }
+        f.list(mail_address)
+    };
+    let mail = Mail {
+        server: keys.required("server", |f| rules::authority(f, false)).unwrap_or_default(),
+        security: keys
+            .optional_or("security", defaults::mail_security(), |f| word(f, &["starttls", "tls", "none"])),
+        from: keys.required("from", mail_address).unwrap_or_default(),
+        to: keys.required("to", recipients).unwrap_or_default(),
+    };
+    keys.finish();
+    Some(mail)
+}
+
+/// Zabbix refuses a domain without a dot.
+fn mail_address(field: &Field) -> Option<String> {
+    let is_address = |text: &str| {
+        text.chars().all(|c| c.is_ascii_graphic() && !"<>,;\"".contains(c))
+            && text.split_once('@').is_some_and(|(name, domain)| !name.is_empty() && domain.contains('.'))
+    };
+    checked_text(field, is_address, "one address, such as oncall@shop.lan")
 }
 
 pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
@@ -89,7 +135,7 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
     let logging = Logging {
         kind: keys
             .optional_or("kind", defaults::log_server_kind(), |f| word(f, &["elasticsearch", "opensearch"])),
-        keep: keys.optional("keep", retention),
+        keep: keys.optional("keep", duration),
         replicas: keys.optional_or("replicas", defaults::log_replicas(), |f| f.integer(0..=10)),
         shipper: keys.optional("shipper", decode_login),
         image: keys.optional("image", rules::config_token),
@@ -197,7 +243,7 @@ fn word(field: &Field, choices: &[&str]) -> Option<String> {
     field.one_of(&choices.iter().map(|choice| (*choice, (*choice).to_owned())).collect::<Vec<_>>())
 }
 
-fn retention(field: &Field) -> Option<String> {
+pub(super) fn duration(field: &Field) -> Option<String> {
     checked_text(field, |text| values::parse_duration(text).is_some(), "a duration such as 30d")
 }
 

@@ -5,8 +5,10 @@ use std::net::IpAddr;
 
 use yaml::{Field, Value};
 
+use super::services::{checked_text, duration};
 use crate::settings::{
-    ApiServer, Audit, AuditLevel, Backup, Component, Encryption, EncryptionProvider, Flags, Oidc,
+    ApiServer, Audit, AuditLevel, Backup, CertificateRenewal, Component, Encryption, EncryptionProvider,
+    Flags, Offsite, Oidc,
 };
 use crate::{defaults, rules};
 
@@ -304,9 +306,50 @@ pub(super) fn decode_backup(field: &Field) -> Option<Backup> {
         dir: keys.optional_or("dir", defaults::backup_dir(), rules::path),
         keep: keys.optional_or("keep", defaults::backup_keep(), |f| f.integer(1..=10000)),
         schedule: keys.optional_or("schedule", defaults::backup_schedule(), calendar_event),
+        offsite: keys.optional("offsite", decode_offsite),
     };
     keys.finish();
+    if backup.offsite.is_some() && backup.schedule == "off" {
+        field.report("offsite copies the backups of the timer, whose schedule is off");
+    }
     Some(backup)
+}
+
+fn decode_offsite(field: &Field) -> Option<Offsite> {
+    let mut keys = field.mapping()?;
+    let url = |f: &Field| {
+        let is_bucket = |text: &str| text.strip_prefix("s3://").is_some_and(|rest| !rest.is_empty());
+        if f.text()?.starts_with('/') {
+            rules::path(f)
+        } else {
+            checked_text(f, is_bucket, "s3://BUCKET/PREFIX or an absolute path")
+        }
+    };
+    let offsite = Offsite {
+        url: keys.required("url", url).unwrap_or_default(),
+        endpoint: keys.optional("endpoint", rules::url),
+        region: keys.optional_or("region", defaults::offsite_region(), rules::config_token),
+        recipients_file: keys.required("recipients_file", rules::path).unwrap_or_default(),
+        keep: keys.optional_or("keep", defaults::offsite_keep(), |f| f.integer(1..=10000)),
+    };
+    keys.finish();
+    if offsite.endpoint.is_some() && offsite.url.starts_with('/') {
+        field.report("endpoint is for a url that starts with s3://");
+    }
+    Some(offsite)
+}
+
+pub(super) fn decode_certificate_renewal(field: &Field) -> Option<CertificateRenewal> {
+    let mut keys = field.mapping()?;
+    let renewal = CertificateRenewal {
+        within: keys.optional_or("within", defaults::renewal_period(), duration),
+        schedule: keys.optional_or("schedule", defaults::renewal_schedule(), calendar_event),
+    };
+    keys.finish();
+    if renewal.schedule == "off" {
+        field.report("to switch the renewal off, remove certificate_renewal");
+    }
+    Some(renewal)
 }
 
 /// Validates the characters of a systemd calendar event, and recognises a crontab line.

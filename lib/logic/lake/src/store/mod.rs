@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use local::LocalStore;
 use s3::S3Store;
 
+pub(crate) use ::s3::CreateOutcome;
 pub use s3::S3Options;
 
 use crate::error::io_error;
@@ -27,14 +28,6 @@ enum Backend {
     S3(Box<S3Store>),
 }
 
-/// The result of creating a file only if it does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CreateOutcome {
-    Created,
-    /// The name exists, and its file was left unchanged.
-    AlreadyExists,
-}
-
 /// The maximum size of a file that is read into memory, such as a log entry.
 const MAX_READ_BYTES: u64 = 256 << 20;
 
@@ -45,8 +38,7 @@ impl Store {
     /// Fails if the URL has another scheme or the options are invalid.
     pub fn from_url(url: &str, options: Option<S3Options>) -> Result<Self> {
         if let Some(location) = url.strip_prefix("s3://") {
-            let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
-            let s3 = S3Store::new(bucket, prefix.trim_matches('/'), options.ok_or(Error::InvalidEndpoint)?)?;
+            let s3 = S3Store::new(location, options.ok_or(::s3::Error::InvalidEndpoint)?)?;
             return Ok(Self(Backend::S3(Box::new(s3))));
         }
         match url.strip_prefix("file:") {
@@ -92,7 +84,7 @@ impl Store {
         match &self.0 {
             Backend::Local(store) => store.upload(file, name),
             // If the name exists, the response to an earlier attempt was lost.
-            Backend::S3(store) => store.upload(file, name).map(drop),
+            Backend::S3(store) => Ok(store.bucket.upload(file, name).map(drop)?),
         }
     }
 
@@ -104,7 +96,7 @@ impl Store {
                 names.retain(|name| store.0.join(name).is_dir());
                 Ok(names)
             }
-            Backend::S3(store) => store.list_directories(),
+            Backend::S3(store) => Ok(store.bucket.list_directories()?),
         }
     }
 
@@ -122,7 +114,7 @@ impl Store {
     pub(crate) fn create(&self, name: &str, content: &[u8]) -> Result<CreateOutcome> {
         match &self.0 {
             Backend::Local(store) => store.create(name, content),
-            Backend::S3(store) => store.create(name, content),
+            Backend::S3(store) => Ok(store.bucket.create(name, content)?),
         }
     }
 
@@ -130,7 +122,7 @@ impl Store {
     pub(crate) fn replace(&self, name: &str, content: &[u8]) -> Result<()> {
         match &self.0 {
             Backend::Local(store) => store.replace(name, content),
-            Backend::S3(store) => store.replace(name, content),
+            Backend::S3(store) => Ok(store.bucket.replace(name, content)?),
         }
     }
 
@@ -138,7 +130,7 @@ impl Store {
     pub(crate) fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
         match &self.0 {
             Backend::Local(store) => store.read_file(name),
-            Backend::S3(store) => store.read_object(name),
+            Backend::S3(store) => Ok(store.bucket.read_object(name)?),
         }
     }
 
@@ -162,7 +154,7 @@ impl Store {
     pub(crate) fn remove(&self, name: &str) -> Result<()> {
         match &self.0 {
             Backend::Local(store) => store.remove(name),
-            Backend::S3(store) => store.remove(name),
+            Backend::S3(store) => Ok(store.bucket.remove(name)?),
         }
     }
 
@@ -198,7 +190,7 @@ impl Store {
     pub(crate) fn list_data_files(&self) -> Result<Vec<(String, u64)>> {
         let mut files = match &self.0 {
             Backend::Local(store) => store.list_files(),
-            Backend::S3(store) => store.list_files(),
+            Backend::S3(store) => Ok(store.bucket.list("")?),
         }?;
         files.retain(|(name, _)| !name.starts_with(['_', '.']));
         Ok(files)
@@ -209,7 +201,7 @@ impl Store {
         let offset = file_size.saturating_sub(length);
         match &self.0 {
             Backend::Local(store) => store.read_tail(name, offset),
-            Backend::S3(store) => store.read_range(name, offset, None),
+            Backend::S3(store) => Ok(store.bucket.read_range(name, offset, None)?),
         }
     }
 
@@ -217,7 +209,7 @@ impl Store {
     pub(crate) fn read_range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>> {
         match &self.0 {
             Backend::Local(store) => store.read_range(name, range),
-            Backend::S3(store) => store.read_range(name, range.start, Some(range.end)),
+            Backend::S3(store) => Ok(store.bucket.read_range(name, range.start, Some(range.end))?),
         }
     }
 

@@ -2,9 +2,11 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::path::Path;
 use std::time::Duration;
 
 use cli::Context;
+use cluster_records::StoredBackup;
 use serde::Deserialize;
 
 use super::backup::Verification;
@@ -46,6 +48,8 @@ pub(super) struct Args {
     #[arg(long)]
     from: String,
     #[arg(long)]
+    identity: Option<String>,
+    #[arg(long)]
     etcdutl: Option<String>,
     #[arg(long)]
     force: bool,
@@ -64,7 +68,14 @@ struct Restore {
     plan: Reply,
 }
 
-pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
+pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
+    if let Some(identity) = &args.identity {
+        args.from = fetch_backup(run, &args.from, identity)?;
+    } else if Path::new(&args.from).extension() == Some("age".as_ref())
+        || args.from == "latest" && !Path::new("latest").exists()
+    {
+        return run.refuse(2, "an encrypted backup needs its private key: add --identity FILE");
+    }
     verify_backup(run, &args.from)?;
     // The restore depends on no balancer.
     run.inventory.iter_mut().for_each(|host| host.is_selected &= host.is_node());
@@ -86,6 +97,32 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     run.findings.is_unresolved |= !remaining.is_empty();
     run.report.lines(remaining);
     Ok(())
+}
+
+/// Decrypts a backup into the run's directory, and returns its path.
+fn fetch_backup(run: &mut Run, name: &str, identity: &str) -> Outcome<String> {
+    if run.system.find("backup-store").is_none() {
+        return run.refuse(
+            2,
+            format!("not in the PATH: backup-store; {}", platform_records::install_hint("backup")),
+        );
+    }
+    let path = run.work.path("backup.tar");
+    let fetch = [
+        "backup-store",
+        "fetch",
+        "--from",
+        name,
+        "--identity",
+        identity,
+        "--out",
+        &path,
+        &run.work.snapshot(),
+    ];
+    for backup in run.local(&fetch)?.records::<StoredBackup>("stored-backup")? {
+        run.report.message(format!("the backup is {}", backup.name));
+    }
+    Ok(path)
 }
 
 fn verify_backup(run: &mut Run, path: &str) -> Outcome {

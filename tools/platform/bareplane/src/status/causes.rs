@@ -25,13 +25,9 @@ pub(super) fn judge_disks(survey: &Survey, report: &mut Report) {
                 .filter_map(|(figure, kind)| Some((figure.strip_suffix('%')?.parse::<u8>().ok()?, kind)));
             let Some((percent @ WARNING_PERCENT.., (kind, option))) = usage.max() else { continue };
             let next = survey.ssh(host, &shell_line(&["du", option, "-xd2", mount]));
-            let finding = report.add(
-                Status::Warn,
-                "disk",
-                host,
-                format!("{mount} uses {percent} % of its {kind}"),
-                &next,
-            );
+            let finding = report
+                .add(Status::Warn, "disk", host, format!("{mount} uses {percent} % of its {kind}"), &next)
+                .file(mount);
             if percent >= FULL_PERCENT {
                 (finding.status, finding.severity) = (Status::Fail, Severity::Critical);
             }
@@ -46,11 +42,13 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
     }
     let mut sources: BTreeMap<BTreeSet<&str>, Vec<&str>> = BTreeMap::new();
     let mut unchecked = Vec::new();
-    for host in survey.nodes().filter(|host| survey.probes.is_reached(&host.name)) {
+    for host in
+        survey.nodes().filter(|host| survey.covers(&host.name) && survey.probes.is_reached(&host.name))
+    {
         let probe = survey.probes.get(&host.name, "pods");
         unchecked.extend((probe.status != Some(0)).then_some(&host.name));
         // A host that is down has its own finding.
-        let is_up = |node: &&str| survey.platform.host(node).is_none() || survey.probes.is_reached(node);
+        let is_up = |node: &&str| !survey.probes.hosts.contains_key(*node) || survey.probes.is_reached(node);
         let silent = probe.lines.iter().filter_map(|line| line.strip_prefix("unreachable ")).filter(is_up);
         sources.entry(silent.collect()).or_default().push(&host.name);
     }

@@ -1,6 +1,6 @@
 //! Judges hosts, balancers, etcd, nodes and certificates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use records::{Finding, Severity, Status};
@@ -8,10 +8,9 @@ use serde::Deserialize;
 
 use super::probes::Probe;
 use super::report::{Report, coarse};
-use super::{Survey, causes};
+use super::{Scope, Survey, backups, causes, operation};
 use crate::{abridged, plural};
 
-const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 
 #[derive(Deserialize)]
@@ -58,6 +57,7 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     let total = survey.platform.hosts.len();
     let reached = total - report.findings.len();
     causes::judge_disks(survey, &mut report);
+    operation::judge(survey, &mut report);
     report.with_summary(format!("{reached} of {total} reached"))
 }
 
@@ -73,28 +73,57 @@ pub(super) fn balancers(survey: &Survey) -> Report {
     };
     let running: Vec<_> =
         running.into_iter().filter(has_daemons).filter_map(|(host, _)| survey.platform.host(host)).collect();
-    let mut servers_out: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for (host, probe) in survey.results(running.iter().copied(), "haproxy", &mut report) {
-        for server in probe
-            .records::<Server>("lb-server")
-            .into_iter()
-            .filter(|server| !["up", "unchecked"].contains(&server.status.as_str()))
-        {
-            servers_out.entry((server.name, server.backend, server.status)).or_default().push(host);
+    backends(survey, &running, &mut report);
+    let holders = addresses(survey, &running, &mut report);
+    report.with_summary(format!("{} of {total} running; {holders}", running.len()))
+}
+
+/// Adds a finding for the backends without any server, and one for each server that is out of the others.
+fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
+    let mut outages: BTreeMap<_, (BTreeSet<String>, BTreeSet<&str>)> = BTreeMap::new();
+    let is_up = |server: &Server| ["up", "unchecked"].contains(&server.status.as_str());
+    for (host, probe) in survey.results(running.iter().copied(), "haproxy", report) {
+        let servers = probe.records::<Server>("lb-server");
+        let served: BTreeSet<_> =
+            servers.iter().filter(|server| is_up(server)).map(|server| &server.backend).collect();
+        for server in servers.iter().filter(|server| !is_up(server)) {
+            let single =
+                served.contains(&server.backend).then(|| (server.name.clone(), server.status.clone()));
+            let (backends, hosts) = outages.entry((single, server.backend == "apiservers")).or_default();
+            backends.insert(server.backend.clone());
+            hosts.insert(host);
         }
     }
-    for ((server, backend, status), hosts) in servers_out {
-        let why = format!("it is {status} in the backend {backend} of {}", abridged(&hosts));
-        let result = if status == "down" { Status::Fail } else { Status::Warn };
-        let finding =
-            report.add(result, "backend", &server, why, &survey.ssh(hosts[0], "journalctl -u haproxy -n 20"));
-        // A listener's servers follow the workload behind it, whose own finding is the cause.
-        if backend != "apiservers" {
+    for ((single, is_api), (backends, hosts)) in outages {
+        let (backends, hosts) = (abridged(&Vec::from_iter(backends)), Vec::from_iter(hosts));
+        let next = survey.ssh(hosts[0], "journalctl -u haproxy -n 20");
+        let finding = if let Some((server, status)) = &single {
+            let why = format!("it is {status} in the backend {backends} of {}", abridged(&hosts));
+            report.add(
+                if status == "down" { Status::Fail } else { Status::Warn },
+                "backend",
+                server,
+                why,
+                &next,
+            )
+        } else {
+            let why = format!("no server is up behind {}", abridged(&hosts));
+            report.add(Status::Fail, "backend", &backends, why, &next)
+        };
+        // The servers have findings of their own, which are the cause. The holder of the address reports an outage.
+        let is_effect = match survey.scope {
+            Scope::Host(host) => single.is_some() || is_standby(survey, host),
+            _ => !is_api,
+        };
+        if is_effect {
             finding.severity = Severity::Medium;
         }
     }
-    let holders = addresses(survey, &running, &mut report);
-    report.with_summary(format!("{} of {total} running; {holders}", running.len()))
+}
+
+fn is_standby(survey: &Survey, host: &str) -> bool {
+    let addresses = survey.probes.get(host, "vip").records::<VirtualAddress>("vip");
+    !addresses.is_empty() && addresses.iter().all(|address| address.verdict == "one" && !address.local)
 }
 
 /// Adds the problems of the virtual addresses, and says who holds them.
@@ -102,7 +131,7 @@ fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) 
     let mut views: BTreeMap<String, Vec<(&str, VirtualAddress)>> = BTreeMap::new();
     survey.results(running.iter().copied(), "vip", report);
     // A balancer whose daemons are down may still have the address.
-    for host in survey.platform.balancers() {
+    for host in survey.platform.balancers().filter(|host| survey.covers(&host.name)) {
         for address in survey.probes.get(&host.name, "vip").records::<VirtualAddress>("vip") {
             views.entry(address.vip.clone()).or_default().push((&host.name, address));
         }
@@ -152,51 +181,8 @@ pub(super) fn etcd(survey: &Survey) -> Report {
                 Severity::Critical;
         }
     }
-    let backup_summary = backups(survey, &mut report);
+    let backup_summary = backups::judge(survey, &mut report);
     report.with_summary(format!("{members_summary}; {backup_summary}"))
-}
-
-/// Adds the problems of the backups, and describes the newest.
-fn backups(survey: &Survey, report: &mut Report) -> String {
-    let schedule = survey.platform.cluster.backup.as_ref().map_or("daily", |backup| &backup.schedule);
-    let planes = survey.results(survey.platform.control_planes(), "ages", report);
-    for (host, _) in planes.iter().filter(|_| schedule != "off") {
-        let units = survey.probes.get(host, "units");
-        if units.has_result()
-            && survey.require_units(host, units, &["bareplane-backup.timer"], report)
-            && units.words("bareplane-backup.service").first() == Some(&"failed")
-        {
-            report.add(
-                Status::Fail,
-                "backup",
-                host,
-                "the last backup failed",
-                &survey.ssh(host, "journalctl -u bareplane-backup -n 20"),
-            );
-        }
-    }
-    let (cluster, next) = (&survey.platform.cluster.name, survey.ssh("", "systemctl start bareplane-backup"));
-    match planes.iter().filter_map(|(host, _)| survey.age(host, "backup")).min() {
-        None if planes.is_empty() => "backup not checked".to_owned(),
-        None => {
-            if schedule != "off" {
-                report.add(Status::Warn, "backup", cluster, "no control plane has a backup yet", &next);
-            }
-            "no backup".to_owned()
-        }
-        Some(age) => {
-            if schedule == "daily" && age > MAX_DAILY_BACKUP_AGE {
-                report.add(
-                    Status::Fail,
-                    "backup",
-                    cluster,
-                    format!("the newest backup is {} old", coarse(age)),
-                    &next,
-                );
-            }
-            format!("last backup {} ago", coarse(age))
-        }
-    }
 }
 
 pub(super) fn nodes(survey: &Survey) -> Report {
@@ -234,6 +220,24 @@ pub(super) fn certificates(survey: &Survey) -> Report {
     let mut report = Report::new("certificates");
     let mut remaining = Vec::new();
     for (host, probe) in survey.results(survey.nodes(), "certificates", &mut report) {
+        let units = survey.probes.get(host, "units");
+        if survey.platform.cluster.certificate_renewal.is_some()
+            && units.has_result()
+            && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
+            && units
+                .words("bareplane-renewal.service")
+                .get(1)
+                .is_some_and(|result| ["exit-code", "signal"].contains(result))
+        {
+            let next = survey.ssh(host, "journalctl -u bareplane-renewal -n 20");
+            report.add(
+                Status::Warn,
+                "renewal",
+                host,
+                "the renewal of its certificates was postponed, or has failed",
+                &next,
+            );
+        }
         remaining.extend(
             probe.records::<Certificate>("certificate").iter().map(|certificate| certificate.remaining_s),
         );

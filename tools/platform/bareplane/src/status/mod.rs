@@ -1,15 +1,22 @@
 //! Checks all areas of the platform in parallel, within a deadline.
 //!
-//! `probes` runs the other commands, on the hosts and locally. `cluster` and `services` turn their output into
-//! a `Report` for each area, and `render` prints the reports.
+//! `probes` runs the other commands, on the hosts and locally. `cluster`, `services` and their siblings turn
+//! the output into a `Report` for each area, and `render` prints the reports. `monitor` does the same on one host, and
+//! sends what `problems` makes of the reports to Zabbix.
 
+mod backups;
 mod causes;
 mod cluster;
+mod components;
+pub(crate) mod monitor;
+mod operation;
 mod probes;
+mod problems;
 mod redundancy;
 mod render;
 mod report;
 mod services;
+mod sites;
 #[cfg(test)]
 mod tests;
 mod workloads;
@@ -42,11 +49,22 @@ pub(crate) struct StatusArgs {
     timeout: Option<cli::Duration>,
 }
 
+/// The part of the platform that a survey judges.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope<'a> {
+    Everything,
+    /// The problems of this host alone.
+    Host(&'a str),
+    /// The problems of the whole cluster, as this control plane sees them.
+    Cluster(&'a str),
+}
+
 /// Everything that the areas are judged by.
 struct Survey<'a> {
     args: &'a StatusArgs,
     platform: &'a Platform,
     probes: &'a Probes,
+    scope: Scope<'a>,
 }
 
 impl Survey<'_> {
@@ -63,7 +81,10 @@ impl Survey<'_> {
             services::kafka,
             workloads::rollouts,
         ];
-        areas.iter().map(|judge| judge(self)).collect()
+        let mut reports: Vec<_> = areas.iter().map(|judge| judge(self)).collect();
+        reports.extend([sites::urls(self), sites::pipelines(self)].into_iter().flatten());
+        components::add_findings(self, &mut reports);
+        reports
     }
 }
 
@@ -74,7 +95,7 @@ pub(crate) fn run(args: &StatusArgs, format: Format, out: &mut Out) -> Result {
         BASE_TIMEOUT + Duration::from_secs((platform.hosts.len() / HOSTS_PER_SECOND) as u64);
     let timeout = args.timeout.map_or(default_timeout, Duration::from);
     let probes = Probes::run(args, &platform, timeout.saturating_sub(started_at.elapsed()))?;
-    let reports = Survey { args, platform: &platform, probes: &probes }.reports();
+    let reports = Survey { args, platform: &platform, probes: &probes, scope: Scope::Everything }.reports();
     render::print(&platform.cluster.name, &reports, format, out)?;
     Ok(Answer::from(reports.iter().all(|report| !matches!(report.status(), Status::Fail | Status::Unknown))))
 }

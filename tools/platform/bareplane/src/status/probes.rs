@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use cli::{Context, Result};
-use platform::{BmcKind, Platform};
+use platform::{BmcKind, Host, Platform, Role};
 use process::{ProcessExit, RunOptions};
 use quoting::shell_word;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,20 @@ const MAX_OUTPUT_BYTES: usize = 64 << 20;
 const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
 /// The age of the oldest heartbeat, reading or accepted value that counts as current.
 pub(super) const MAX_AGE: Duration = Duration::from_mins(5);
+
+/// The directory in which the timer keeps recent counters.
+pub(super) const RATES_DIR: &str = "/run/bareplane-monitor";
+
+/// The caller of the hosts' script.
+#[derive(Clone, Copy)]
+pub(super) enum Mode<'a> {
+    Status,
+    /// The timer of a host, which may be the one that reports for the cluster.
+    Timer {
+        host: &'a Host,
+        is_reporter: bool,
+    },
+}
 
 /// The output of one check.
 #[derive(Clone, Debug, Default)]
@@ -117,7 +132,7 @@ static MISSING: Probe = Probe { lines: Vec::new(), status: None };
 impl Probes {
     pub(super) fn run(args: &StatusArgs, platform: &Platform, timeout: Duration) -> Result<Self> {
         let limit = timeout.saturating_sub(CLOSING_TIME).max(timeout / 2);
-        let script = script(args, platform, limit * 2 / 3)?;
+        let script = script(args, platform, Mode::Status, limit * 2 / 3)?;
         let commands = local_commands(args, platform, limit * 4 / 5);
         thread::scope(|scope| {
             let start = |(area, argv)| scope.spawn(move || (area, run_local(area, argv, limit)));
@@ -131,6 +146,27 @@ impl Probes {
                     .collect(),
             })
         })
+    }
+
+    /// Runs the checks of this host alone.
+    pub(super) fn run_here(
+        args: &StatusArgs,
+        platform: &Platform,
+        host: &Host,
+        is_reporter: bool,
+        timeout: Duration,
+    ) -> Result<Self> {
+        let input = script(args, platform, Mode::Timer { host, is_reporter }, timeout / 3)?.into_bytes();
+        let roles: Vec<_> = host.roles.iter().map(|role| role.name()).collect();
+        let options =
+            RunOptions { input, max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
+        let output = process::run(Command::new("bash").args(["-s", &host.name, &roles.join(",")]), &options)
+            .context("running the checks")?;
+        let result = HostResult {
+            stdout: Some(String::from_utf8_lossy(&output.stdout).into_owned()),
+            ..HostResult::default()
+        };
+        Ok(Self { hosts: [(host.name.clone(), (&result).into())].into(), local: Vec::new() })
     }
 
     /// Returns a check of a host; an unfinished one if it printed nothing.
@@ -153,19 +189,26 @@ pub(super) fn observers(platform: &Platform) -> Vec<&str> {
 }
 
 /// Returns the hosts' script with its variables. `check_timeout` lets a check report a dead peer in time.
-fn script(args: &StatusArgs, platform: &Platform, check_timeout: Duration) -> Result<String> {
-    let mut document = serde_json::to_value(platform).invalid("printing the document")?;
+fn script(args: &StatusArgs, platform: &Platform, mode: Mode, check_timeout: Duration) -> Result<String> {
+    let mut document = serde_json::to_value(platform.without_addons()).invalid("printing the document")?;
     if let Some(sections) = document.as_object_mut() {
         sections.retain(|name, _| {
             ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
         });
     }
-    // It refers to an add-on.
-    if let Some(addon) = document.pointer_mut("/cluster/other_cni/addon") {
-        addon.take();
-    }
     let calico = if platform.cluster.cni.is_some() { ",calico" } else { "" };
+    // Only the operator has a login with which to search the logs.
+    let (mode, observers, log_servers) = match mode {
+        Mode::Status => ("status", observers(platform), &[][..]),
+        Mode::Timer { host, is_reporter } => (
+            if is_reporter { "reporter" } else { "standby" },
+            host.has_role(Role::ControlPlane).then_some(host.name.as_str()).into_iter().collect(),
+            platform.logging.as_ref().map_or(&[][..], |_| &platform.endpoints.elasticsearch),
+        ),
+    };
     let variables = [
+        ("MODE", mode),
+        ("RATES_DIR", RATES_DIR),
         ("COMMANDS", args.remote.commands_dir()),
         ("DOCUMENT", &document.to_string()),
         ("CHECK_TIMEOUT", &format!("{}ms", check_timeout.as_millis())),
@@ -182,9 +225,11 @@ fn script(args: &StatusArgs, platform: &Platform, check_timeout: Duration) -> Re
         variables.iter().map(|(name, value)| format!("{name}={}\n", shell_word(value))).collect();
     let vips: Vec<_> = platform.network.vips.iter().map(ToString::to_string).collect();
     Ok(format!(
-        "#!/bin/bash\n{variables}VIPS=({})\nOBSERVERS=({})\n{SCRIPT}",
+        "#!/bin/bash\n{variables}VIPS=({})\nOBSERVERS=({})\nURLS=({})\nLOG_SERVERS=({})\n{SCRIPT}",
         shell_line(&vips),
-        shell_line(&observers(platform))
+        shell_line(&observers),
+        shell_line(platform.monitoring.as_ref().map_or(&[][..], |monitoring| &monitoring.urls)),
+        shell_line(log_servers)
     ))
 }
 
@@ -219,6 +264,9 @@ fn local_commands(
                 "es-query", "--index", &index, "--since", &since, "--limit", "100000", "--tries", "1", query,
             ]),
         ));
+    }
+    if platform.monitoring.is_some() {
+        commands.push(("monitoring", command(&["zbx-sync", "notify", "check", "--tries", "1"])));
     }
     for pipeline in &args.pipeline {
         commands.push((

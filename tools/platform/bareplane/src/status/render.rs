@@ -51,7 +51,7 @@ fn label(status: Status) -> &'static str {
     STATUSES.iter().find(|(own, ..)| *own == status).map_or("", |(.., label)| label)
 }
 
-fn worst_first<'a>(reports: impl IntoIterator<Item = &'a Report>) -> Vec<&'a Finding> {
+pub(super) fn worst_first<'a>(reports: impl IntoIterator<Item = &'a Report>) -> Vec<&'a Finding> {
     let mut findings: Vec<_> = reports.into_iter().flat_map(|report| &report.findings).collect();
     findings.sort_by_key(|finding| (rank(finding.status), Reverse(finding.severity)));
     findings
@@ -62,13 +62,13 @@ fn notes(reports: &[Report]) -> impl Iterator<Item = &Finding> {
 }
 
 /// Splits a finding's fix into its advice and the command at its end.
-fn advice_and_command(finding: &Finding) -> (&str, &str) {
+pub(super) fn advice_and_command(finding: &Finding) -> (&str, &str) {
     let fix = finding.fix.as_deref().unwrap_or_default().strip_suffix('`').unwrap_or_default();
     let (advice, command) = fix.rsplit_once('`').unwrap_or_default();
     (advice.trim_end_matches("; "), command)
 }
 
-fn description(finding: &Finding) -> String {
+pub(super) fn description(finding: &Finding) -> String {
     let current = finding.current.as_ref().map(|current| format!(" (found: {current})")).unwrap_or_default();
     format!("{}{current}", finding.why)
 }
@@ -149,26 +149,31 @@ fn metrics(cluster: &str, reports: &[Report]) -> String {
     page.finish()
 }
 
-/// Returns the discovery and the values of the template `Bareplane checks`, as monitor-check sends them.
+pub(super) fn zabbix_value(host: &str, key: &str, value: &str) -> Value {
+    json!({"record": "zabbix-value", "host": host, "key": key, "value": value})
+}
+
+pub(super) fn is_critical(finding: &Finding) -> bool {
+    finding.status == Status::Fail && finding.severity >= Severity::High
+}
+
+/// Returns the value of an item of the template `Bareplane checks`, for findings with the worst first.
+pub(super) fn check_value(host: &str, check: &str, findings: &[&Finding]) -> Value {
+    let line =
+        |finding: &&Finding| format!("{} of {}: {}", finding.check, finding.target, description(finding));
+    let lines = findings.iter().take(100).map(line).collect::<Vec<_>>().join("\n");
+    let text = match findings.first() {
+        None => "ok".to_owned(),
+        Some(worst) if is_critical(worst) => format!("critical: {lines}"),
+        Some(_) => format!("warning: {lines}"),
+    };
+    zabbix_value(host, &format!("bareplane.check[{check}]"), &text)
+}
+
+/// Returns the discovery and the values of that template, with a check for each area.
 fn zabbix_values(cluster: &str, reports: &[Report]) -> Vec<Value> {
-    let value = |key: &str, value: String| json!({"record": "zabbix-value", "host": cluster, "key": key, "value": value});
     let reports: Vec<_> = reports.iter().filter(|report| report.status() != Status::NotApplicable).collect();
     let discovery: Value = reports.iter().map(|report| json!({"{#CHECK}": report.area})).collect();
-    let checks = reports.iter().map(|report| {
-        let findings = worst_first([*report]);
-        let lines: Vec<_> = findings
-            .iter()
-            .take(100)
-            .map(|finding| format!("{} of {}: {}", finding.check, finding.target, description(finding)))
-            .collect();
-        let text = match findings.first() {
-            None => "ok".to_owned(),
-            Some(worst) if worst.status == Status::Fail && worst.severity >= Severity::High => {
-                format!("critical: {}", lines.join("\n"))
-            }
-            Some(_) => format!("warning: {}", lines.join("\n")),
-        };
-        value(&format!("bareplane.check[{}]", report.area), text)
-    });
-    std::iter::once(value("bareplane.checks", discovery.to_string())).chain(checks).collect()
+    let checks = reports.iter().map(|report| check_value(cluster, report.area, &worst_first([*report])));
+    std::iter::once(zabbix_value(cluster, "bareplane.checks", &discovery.to_string())).chain(checks).collect()
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use platform::{Host, Role};
 use records::{Finding, Severity, Status};
 
-use super::Survey;
 use super::probes::{Probe, observers};
+use super::{Scope, Survey};
 
 /// The summary and the problems of one area.
 #[derive(Clone, Debug)]
@@ -85,6 +85,21 @@ impl Report {
 }
 
 impl Survey<'_> {
+    /// Whether the survey judges the state of this host itself.
+    pub(super) fn covers(&self, host: &str) -> bool {
+        self.scope == Scope::Everything || self.scope == Scope::Host(host)
+    }
+
+    /// Returns the results of a check of the whole cluster, with the control plane that ran it.
+    pub(super) fn observations(&self, name: &str) -> Vec<(&str, &Probe)> {
+        let hosts = match self.scope {
+            Scope::Everything => observers(self.platform),
+            Scope::Cluster(host) => vec![host],
+            Scope::Host(_) => Vec::new(),
+        };
+        hosts.into_iter().map(|host| (host, self.probes.get(host, name))).collect()
+    }
+
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Host> {
         self.platform
             .hosts
@@ -103,7 +118,7 @@ impl Survey<'_> {
 
     /// Returns the command that may give a check the chance to run.
     fn retry_line(&self, probe: &Probe) -> String {
-        if probe.status == Some(127) {
+        if probe.status == Some(127) || probe.problem().contains("reading arguments") {
             return self.args.remote.flow_line("cluster-up");
         }
         let seconds = self.args.timeout.map_or(0, |timeout| timeout.as_secs()).saturating_mul(2).max(20);
@@ -119,7 +134,7 @@ impl Survey<'_> {
     ) -> Vec<(&'a str, &'a Probe)> {
         let mut results = Vec::new();
         let mut missing: Vec<(String, Vec<&str>, &Probe)> = Vec::new();
-        for host in hosts.map(|host| host.name.as_str()) {
+        for host in hosts.map(|host| host.name.as_str()).filter(|host| self.covers(host)) {
             let probe = self.probes.get(host, name);
             if probe.has_result() {
                 results.push((host, probe));
@@ -156,8 +171,7 @@ impl Survey<'_> {
         is_usable: impl Fn(&Probe) -> bool,
         report: &mut Report,
     ) -> Option<(&str, &Probe)> {
-        let probes: Vec<_> =
-            observers(self.platform).into_iter().map(|host| (host, self.probes.get(host, name))).collect();
+        let probes = self.observations(name);
         let result = probes.iter().find(|(_, probe)| is_usable(probe)).copied();
         if result.is_none() {
             let cluster = &self.platform.cluster.name;
@@ -184,15 +198,21 @@ impl Survey<'_> {
         let mut all_run = true;
         for unit in units {
             let state = states.words(unit).first().copied().unwrap_or("unknown");
-            if state != "active" {
+            // The timers start before cluster-up has installed its later parts.
+            let is_pending = self.scope != Scope::Everything
+                && unit.starts_with("bareplane-")
+                && states.words(unit).contains(&"not-found");
+            if state != "active" && !is_pending {
                 let state = if state == "activating" { "restarting" } else { state };
-                report.add(
-                    Status::Fail,
-                    "unit",
-                    host,
-                    format!("{unit} is {state}"),
-                    &self.ssh(host, &format!("systemctl status {unit}")),
-                );
+                report
+                    .add(
+                        Status::Fail,
+                        "unit",
+                        host,
+                        format!("{unit} is {state}"),
+                        &self.ssh(host, &format!("systemctl status {unit}")),
+                    )
+                    .file(*unit);
                 all_run = false;
             }
         }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use platform::Role;
-use records::Status;
+use records::{Finding, Severity, Status};
 use serde::Deserialize;
 
-use super::Survey;
 use super::cluster::kubectl;
 use super::probes::{MAX_AGE, Probe, reads_bmcs};
 use super::report::{Report, coarse};
+use super::{Scope, Survey};
 use crate::remote::shell_line;
 use crate::{abridged, plural};
 
@@ -97,13 +97,15 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     }
     let mut report = Report::new("monitoring");
     let mut reporting = 0;
+    survey.probes.local("monitoring").for_each(|probe| judge_recipients(survey, probe, &mut report));
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
         if !survey.require_units(
             host,
             units,
             &["zabbix-agent.service", "bareplane-checks.timer"],
             &mut report,
-        ) {
+        ) || survey.scope != Scope::Everything
+        {
             continue;
         }
         let next = survey.ssh(host, "journalctl -u bareplane-checks -n 20");
@@ -140,43 +142,85 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     ))
 }
 
+/// Warns if Zabbix would tell nobody of a problem.
+fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
+    let next = survey.args.remote.flow_line("cluster-up apply --part monitoring --test-alarm");
+    if probe.has_result() {
+        let warning = |finding: Finding| Finding { status: finding.status.min(Status::Warn), ..finding };
+        report.adopt(probe.records("finding").into_iter().map(warning).collect(), |_| next.clone());
+        return;
+    }
+    report.add(
+        Status::Warn,
+        "recipients-not-checked",
+        "zabbix",
+        probe.problem(),
+        &with_platform(survey, "zbx-sync notify check"),
+    );
+    // Zabbix's login is not at hand everywhere that the status is.
+    if survey.platform.monitoring.as_ref().is_some_and(|monitoring| monitoring.notify.is_some()) {
+        report
+            .notes
+            .extend(report.findings.pop().map(|finding| Finding { severity: Severity::Info, ..finding }));
+    }
+}
+
 pub(super) fn logs(survey: &Survey) -> Report {
     let mut report = Report::new("logs");
-    survey.platform.hosts.iter().for_each(|host| judge_shippers(survey, &host.name, &mut report));
-    let Some(search) = survey.probes.local("logs").next() else {
+    survey
+        .platform
+        .hosts
+        .iter()
+        .filter(|host| survey.covers(&host.name))
+        .for_each(|host| judge_shippers(survey, &host.name, &mut report));
+    if survey.platform.logging.is_none() {
         let has_findings = !report.findings.is_empty();
         return if has_findings {
             report.with_summary("arrival not checked")
         } else {
             Report::absent("logs", "logging")
         };
-    };
+    }
     let mut troubled = BTreeSet::new();
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
         let is_node = survey
             .platform
             .host(host)
             .is_some_and(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
-        let all_units =
-            ["bareplane-logs-journal.service", "bareplane-heartbeat.timer", "bareplane-logs-pods.service"];
+        let all_units = [
+            "bareplane-logs-journal.service",
+            "bareplane-heartbeat.timer",
+            "bareplane-logs-pods.service",
+            "bareplane-logs-metadata.service",
+        ];
         if !survey.require_units(
             host,
             units,
-            &all_units[..if is_node && survey.platform.shipper_image().is_none() { 3 } else { 2 }],
+            &all_units[..if is_node && survey.platform.shipper_image().is_none() { 4 } else { 2 }],
             &mut report,
         ) {
             troubled.insert(host);
         } else if let Some(age) = survey.age(host, "batch") {
-            report.add(
-                Status::Fail,
-                "backlog",
-                host,
-                format!("logs have been waiting for {}", coarse(age)),
-                &shipper_log(survey, host),
-            );
+            let is_server_down = survey.probes.get(host, "log-servers").status == Some(1);
+            report
+                .add(
+                    Status::Fail,
+                    "backlog",
+                    host,
+                    format!("logs have been waiting for {}", coarse(age)),
+                    &shipper_log(survey, host),
+                )
+                .severity = if is_server_down { Severity::Medium } else { Severity::High };
             troubled.insert(host);
         }
     }
+    let Some(search) = survey.probes.local("logs").next() else {
+        if let Some((_, probe)) = survey.cluster_result("log-servers", Probe::has_result, &mut report) {
+            report.adopt(probe.records("finding"), |finding| shell_line(&["curl", "-v", &finding.target]));
+            report.findings.iter_mut().for_each(|finding| finding.target.insert_str(0, "Elasticsearch at "));
+        }
+        return report;
+    };
     let index = survey.platform.log_stream("journal");
     if !search.has_result() {
         let next = with_platform(survey, &format!("es-query --index {index} --since 5m"));
@@ -223,6 +267,23 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
     let mut add = |status, check, problem: String| {
         _ = report.add(status, check, host, problem, &shipper_log(survey, host));
     };
+    if let Some(age) = survey.age(host, "rejected").filter(|age| *age < LOSS_REPORT_TIME) {
+        add(
+            Status::Warn,
+            "rejected",
+            format!(
+                "the log server has rejected events, last {} ago; they are beside the spool",
+                coarse(age)
+            ),
+        );
+    }
+    if let Some(age) = survey.age(host, "damaged").filter(|age| *age < LOSS_REPORT_TIME) {
+        add(
+            Status::Warn,
+            "damaged",
+            format!("the shipper has put aside damaged state, last written {} ago", coarse(age)),
+        );
+    }
     for (shipper, unit, logs) in [("log_tail", "bytes", "pods' logs"), ("journal_tail", "entries", "journal")]
     {
         let metric = |name: &str| value(&format!("{shipper}_{name}")).filter(|value| *value > 0);
@@ -235,6 +296,15 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
             });
             let status = if age <= MAX_AGE { Status::Fail } else { Status::Warn };
             add(status, "loss", format!("{loss} lost, last {} ago", coarse(age)));
+        }
+        if metric("delivery_failures").is_some_and(|count| count >= 3) {
+            add(
+                Status::Fail,
+                "delivery",
+                format!(
+                    "the {logs} cannot be delivered: check the shipper's login and the server's certificate"
+                ),
+            );
         }
         if metric("spool_full").is_some() {
             add(

@@ -21,7 +21,9 @@ fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>
     let platform = platform::parse(EXAMPLE).unwrap();
     let host = |host: &platform::Host| {
         let output = outputs.iter().find(|(name, _)| *name == host.name);
-        let stdout = output.map(|(_, output)| format!("Welcome!\nlogin\t0\nlogin\texit 0\n{output}"));
+        let stdout = output.map(|(_, output)| {
+            format!("Welcome!\nlogin\t0\nlogin\texit 0\ncomponents\texit 0\nobjects\texit 0\n{output}")
+        });
         let result = HostResult {
             stdout,
             error: output.is_none().then(|| "timeout".to_owned()),
@@ -34,6 +36,7 @@ fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>
         args: &Args::parse_from(["t", "--timeout=30s"]).status,
         platform: &platform,
         probes: &probes,
+        scope: Scope::Everything,
     };
     survey.reports().into_iter().find(|report| report.area == area).unwrap()
 }
@@ -66,7 +69,8 @@ fn check_that_was_cut_off_does_not_pass_on_its_first_records() {
 fn server_that_both_balancers_miss_is_one_finding() {
     let output = |is_local: bool| {
         format!(
-            "{UNITS}haproxy\t{{\"record\":\"lb-server\",\"backend\":\"apiservers\",\"server\":\"cp2\",\"status\":\"down\"}}\nhaproxy\texit 0\n\
+            "{UNITS}haproxy\t{{\"record\":\"lb-server\",\"backend\":\"apiservers\",\"server\":\"cp1\",\"status\":\"up\"}}\n\
+             haproxy\t{{\"record\":\"lb-server\",\"backend\":\"apiservers\",\"server\":\"cp2\",\"status\":\"down\"}}\nhaproxy\texit 0\n\
              vip\t{{\"record\":\"vip\",\"vip\":\"10.77.0.100\",\"verdict\":\"one\",\"local\":{is_local}}}\nvip\texit 0\n"
         )
     };
@@ -95,7 +99,7 @@ fn group_that_lost_messages_fails() {
 #[test]
 fn workload_fails_without_pods_and_warns_during_a_rollout() {
     let status = |kind, state: &str| {
-        workloads::problem(kind, &state.split('|').collect::<Vec<_>>()).map(|(status, _)| status)
+        workloads::problem(kind, &state.split('|').collect::<Vec<_>>(), 0).map(|(status, _)| status)
     };
     assert_eq!(status("Deployment", "2|2|2|||NewReplicaSetAvailable|||"), None);
     assert_eq!(status("Deployment", "0|||||NewReplicaSetAvailable|||"), None);
@@ -105,6 +109,10 @@ fn workload_fails_without_pods_and_warns_during_a_rollout() {
     assert_eq!(status("DaemonSet", "|||4|3||||"), Some(Status::Warn));
     assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|"), Some(Status::Fail));
     assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|job-1"), None);
+    assert_eq!(status("Deployment", "2|2|2|||NewReplicaSetAvailable||||5|4||"), Some(Status::Warn));
+    assert_eq!(status("StatefulSet", "3|3|1|||||||5|5||"), Some(Status::Warn));
+    assert_eq!(status("DaemonSet", "|||4|4|||||5|5|4|1"), Some(Status::Warn));
+    assert_eq!(status("DaemonSet", "|||4|4|||||5|5|4|0"), None);
     assert_eq!(status("Application", "Degraded|Synced"), Some(Status::Fail));
 }
 

@@ -1,11 +1,11 @@
 //! Judges the cluster's workloads and Argo CD's applications.
 
-use records::Status;
+use records::{Finding, Status};
 
-use super::Survey;
 use super::cluster::kubectl;
 use super::probes::Probe;
 use super::report::Report;
+use super::{Scope, Survey};
 use crate::remote::shell_line;
 
 pub(super) fn rollouts(survey: &Survey) -> Report {
@@ -24,6 +24,17 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
 
     let applications =
         survey.cluster_result("applications", is_complete, &mut report).map(|(_, probe)| probe);
+    // A node that is down is one problem, and not one for each daemon set.
+    let unready_nodes = match survey.scope {
+        Scope::Cluster(host) => survey
+            .probes
+            .get(host, "nodes")
+            .records::<Finding>("finding")
+            .iter()
+            .filter(|finding| finding.check == "node-ready" && finding.is_failing())
+            .count() as u64,
+        _ => 0,
+    };
     let (mut total, mut ready) = (0, 0);
     for line in workloads.lines.iter().chain(applications.into_iter().flat_map(|probe| &probe.lines)) {
         let fields: Vec<_> = line.split('|').collect();
@@ -32,7 +43,7 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
             continue;
         }
         total += 1;
-        let Some((status, why)) = problem(kind, state) else {
+        let Some((status, why)) = problem(kind, state, unready_nodes) else {
             ready += 1;
             continue;
         };
@@ -44,7 +55,7 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
 }
 
 /// Returns what is wrong with an object, from the fields that `probes.sh` lists.
-pub(super) fn problem(kind: &str, state: &[&str]) -> Option<(Status, String)> {
+pub(super) fn problem(kind: &str, state: &[&str], unready_nodes: u64) -> Option<(Status, String)> {
     let number = |text: &str| text.parse::<u64>().unwrap_or_default();
     let (desired, available, is_rolling) = match (kind, state) {
         ("Application", ["Healthy" | "Suspended", "Synced"]) => return None,
@@ -53,14 +64,16 @@ pub(super) fn problem(kind: &str, state: &[&str]) -> Option<(Status, String)> {
             return Some((status, format!("Argo CD reports health `{health}` and sync `{sync}`")));
         }
         // Times in RFC 3339 and UTC sort as text.
-        ("CronJob", [.., scheduled, succeeded, active]) => {
+        ("CronJob", [_, _, _, _, _, _, scheduled, succeeded, active, ..]) => {
             return (active.is_empty() && succeeded < scheduled)
                 .then(|| (Status::Fail, format!("its run of {scheduled} did not succeed")));
         }
         (_, [_, _, _, _, _, "ProgressDeadlineExceeded", ..]) => {
             return Some((Status::Fail, "its rollout is stuck".to_owned()));
         }
-        ("DaemonSet", [_, _, _, desired, available, ..]) => (number(desired), number(available), false),
+        ("DaemonSet", [_, _, _, desired, available, ..]) => {
+            (number(desired).saturating_sub(unready_nodes), number(available), false)
+        }
         (_, [desired, available, _, _, _, reason, ..]) => (
             number(desired),
             number(available),
@@ -73,5 +86,22 @@ pub(super) fn problem(kind: &str, state: &[&str]) -> Option<(Status, String)> {
         if is_rolling { ", during a rollout" } else { "" }
     );
     let status = if available == 0 && !is_rolling { Status::Fail } else { Status::Warn };
-    (available < desired || is_rolling).then_some((status, why))
+    if available < desired || is_rolling {
+        return Some((status, why));
+    }
+    let [_, _, updated_replicas, _, _, _, _, _, _, generation, observed, updated_pods, misplaced] = state
+    else {
+        return None;
+    };
+    let updated = number(updated_replicas) + number(updated_pods);
+    let why = if generation != observed {
+        "its controller has not acted on the last change".to_owned()
+    } else if kind != "Deployment" && updated < desired {
+        format!("{updated} of {desired} pods are up to date")
+    } else if number(misplaced) > unready_nodes {
+        format!("{misplaced} pods run on nodes where they should not")
+    } else {
+        return None;
+    };
+    Some((Status::Warn, why))
 }

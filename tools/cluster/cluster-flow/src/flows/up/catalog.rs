@@ -17,6 +17,18 @@ fn reserved(cpu: &str) -> Value {
     json!({"requests": {"cpu": cpu, "memory": "128Mi"}})
 }
 
+/// Returns why Elastic's operator would refuse a CA, and a hint.
+fn unusable_ca(ca: &str, key: &str) -> Option<(&'static str, &'static str)> {
+    const RSA_OID: [u8; 9] = [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 0x01, 0x01, 0x01];
+    if ca.matches("BEGIN CERTIFICATE").count() > 1 {
+        return Some(("its ca_file has several certificates", "keep only the certificate of ca_key in it"));
+    }
+    let (_, pkcs8) = key.split_once("-----BEGIN PRIVATE KEY-----")?;
+    let head = BASE64.decode(pkcs8.trim_start().get(..32)?.as_bytes()).ok()?;
+    let is_rsa = head.windows(RSA_OID.len()).any(|bytes| bytes == RSA_OID);
+    (!is_rsa).then_some(("in PKCS #8, its operator reads only RSA keys", "convert ca_key with `openssl ec`"))
+}
+
 /// Returns the secret and the CA of a login; each is empty if there is none.
 pub(crate) type LoginReader = fn(&Login) -> cli::Result<[String; 2]>;
 
@@ -158,6 +170,9 @@ impl Renderer<'_> {
         let [password, ca] = (self.read_login)(&login)?;
         let key_location = self.setting("ca_key", "").as_str().map(str::to_owned);
         let [key, _] = (self.read_login)(&Login { token: key_location, ..Login::default() })?;
+        if let Some((reason, hint)) = unusable_ca(&ca, &key) {
+            cli::warn_with_hint(format!("the add-on elastic will not become ready: {reason}"), hint);
+        }
         let user = login.user.unwrap_or_default();
         let mut admin =
             secret("logs-admin", &[("username", &user), ("password", &password), ("roles", "superuser")]);
@@ -282,6 +297,16 @@ mod tests {
             list["items"][1]["spec"]["kafka"]["listeners"][1]["configuration"]["brokers"][2],
             json!({"broker": 2, "nodePort": node_port, "advertisedHost": "kafka.lan", "advertisedPort": 9097})
         );
+    }
+
+    #[test]
+    fn names_a_ca_that_the_operator_refuses() {
+        // The headers that `openssl genpkey` writes for RSA and P-256.
+        let [rsa, ec] = ["MIIEvQIBADANBgkqhkiG9w0BAQEFAASC", "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49"]
+            .map(|head| format!("-----BEGIN PRIVATE KEY-----\n{head}"));
+        let ca = "-----BEGIN CERTIFICATE-----\n";
+        assert_eq!(unusable_ca(ca, &rsa), None);
+        assert!(unusable_ca(ca, &ec).is_some() && unusable_ca(&ca.repeat(2), &rsa).is_some());
     }
 
     #[test]

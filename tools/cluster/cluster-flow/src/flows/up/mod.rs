@@ -36,12 +36,17 @@ pub(super) struct Args {
     skip_checks: Option<String>,
     #[arg(long)]
     kubeconfig_out: Option<std::path::PathBuf>,
+    #[arg(long)]
+    test_alarm: bool,
     #[command(flatten)]
     drain: DrainArgs,
 }
 
 /// The facts that the parts share.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Up {
+    /// Whether the part `monitoring` ends with a test message.
+    sends_test_alarm: bool,
     selection: Selection,
     kubeadm: Kubeadm,
     sources: Sources,
@@ -62,6 +67,11 @@ struct Up {
 
 pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     let selection = Selection::parse(args.part.as_deref())?;
+    if args.test_alarm
+        && (run.is_plan() || !selection.has(&parts::Monitoring) || run.platform().monitoring.is_none())
+    {
+        return run.refuse(2, "--test-alarm needs an apply of the part monitoring");
+    }
     run.give_notice("set up, upgrade or reconfigure all hosts of")?;
     run.roll_options.extend(args.drain.to_words());
     if let Some(list) = &args.skip_checks {
@@ -70,6 +80,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     let kubeadm = Kubeadm::stage(run, args.extra);
     prerequisites::check_document(run, &selection, &kubeadm)?;
     let mut up = Up {
+        sends_test_alarm: args.test_alarm,
         sources: Sources::new(run, &selection, args.sources),
         selection,
         kubeadm,

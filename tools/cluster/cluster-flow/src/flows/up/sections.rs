@@ -29,8 +29,7 @@ pub(super) fn check_login(run: &mut Run, server: &str) {
     run.or_local_problem(result);
 }
 
-/// Plans or applies a document on a server, and prints the records with the server as their host. The undo journal stays
-/// on the operator's machine.
+/// Plans or applies a document on a server. The undo journal stays on the operator's machine.
 pub(super) fn on_server(
     run: &mut Run,
     server: &str,
@@ -48,7 +47,12 @@ pub(super) fn on_server(
             run.cluster()
         ));
     }
-    let reply = run.try_local(&[command, words(args)].concat())?;
+    run_on_server(run, server, &[command, words(args)].concat())
+}
+
+/// Runs a local command that talks to a server, and prints its records with the server as their host.
+pub(super) fn run_on_server(run: &mut Run, server: &str, command: &[impl AsRef<str>]) -> Outcome<Reply> {
+    let reply = run.try_local(command)?;
     for line in reply.text.lines() {
         match serde_json::from_str::<Value>(line) {
             Ok(inner) if inner.get("host").is_none() => {
@@ -61,7 +65,7 @@ pub(super) fn on_server(
     match reply.status {
         0 | 1 => {}
         // An add-on of this run may bring the server.
-        3 if verb == Verb::Plan => {
+        3 if run.is_plan() => {
             let why = "the server is unavailable, so this plan lacks its changes";
             let mut finding = run.finding(server, "server", why, "check its address in the document");
             finding.status = Status::Unknown;

@@ -12,9 +12,11 @@ mod logging;
 mod monitoring;
 mod network;
 mod nodes;
+mod offsite;
 mod packages;
 mod recheck;
 mod reconfigure;
+mod renewal;
 mod repositories;
 mod runtime;
 mod updates;
@@ -47,11 +49,13 @@ const PARTS: &Parts<Up> = &[
     &join::Join,
     &network::Network,
     &backup::BackupTimer,
+    &renewal::Renewal,
     &verify::Verify,
     &addons::Addons,
     &monitoring::Monitoring,
     &logging::Logging,
     &updates::Updates,
+    &offsite::Offsite,
     &recheck::Recheck,
 ];
 

@@ -1,5 +1,7 @@
 //! The part `monitoring`: the hosts in Zabbix, and their agents and checks.
 
+use platform::Login;
+
 use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
 use crate::local::words;
@@ -10,6 +12,14 @@ use crate::run::{Outcome, Run, Verb};
 
 const SECTION: &str = "monitoring";
 const POLLER_COMMANDS: &[&str] = &["redfish-metrics", "ipmi-metrics", "thresh", "zbx-lld"];
+const REPORTER_COMMANDS: &[&str] = &["bareplane", "zbx-send"];
+/// Runs the checks until Zabbix has accepted their values. Zabbix 6.0 knows a new host only after a minute.
+const AWAIT_VALUES: &str = "cd /etc/bareplane/agents; sent=/var/lib/bareplane/monitor/sent
+    until [[ $sent -nt platform.json && $sent -nt zabbix.psk ]]; do
+      ((SECONDS < 180)) && sleep $((SECONDS > 0 ? 5 : 0)) && systemctl start bareplane-checks.service || exit 1
+    done";
+/// Loopback, and the interfaces that come and go with pods. Zabbix's own filter lacks Calico's.
+const INTERFACE_FILTER: &str = "{$NET.IF.IFNAME.NOT_MATCHES}=^(lo$|veth|cali|docker[0-9]|br-[0-9a-f]{12})";
 const REFUSAL_NOTE: &str = "the hosts that Zabbix has refused keep their agents' settings; to change the key in \
     Zabbix 7, first turn the hosts' encryption off there";
 
@@ -31,7 +41,8 @@ impl Part<Up> for Monitoring {
         Commands::of_area("monitoring")
             .locally_if(true, &["node-agents", "zbx-sync", "zbx-lld"])
             .locally_if(run.options.commands.is_none(), POLLER_COMMANDS)
-            .on_all(&["node-agents", "zbx-send"])
+            .on_all(&["node-agents"])
+            .on_all(REPORTER_COMMANDS)
     }
 
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
@@ -43,6 +54,13 @@ impl Part<Up> for Monitoring {
             return Ok(Vec::new());
         }
         sections::check_login(run, "zabbix");
+        if let Some(notify) = run.platform().monitoring.clone().and_then(|monitoring| monitoring.notify) {
+            sections::check_login(run, "mail");
+            run.or_local_problem(sections::read_login_files(&Login {
+                token: notify.webhook,
+                ..Login::default()
+            }));
+        }
         if up.has_local_commands { sections::stage_agent_files(run, SECTION) } else { Ok(Vec::new()) }
     }
 
@@ -50,19 +68,21 @@ impl Part<Up> for Monitoring {
         converge(run, hosts, secrets, Verb::Plan)
     }
 
-    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
-        converge(run, hosts, secrets, Verb::Apply)
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
+        converge(run, hosts, secrets, Verb::Apply)?;
+        if up.sends_test_alarm { notify(run, "test") } else { Ok(()) }
     }
 }
 
 fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) -> Outcome {
     let Some(settings) = run.platform().monitoring.clone() else {
-        run.report.message("the hosts stay in Zabbix with their history; disable or delete them there");
+        run.report.message("the hosts stay in Zabbix with their history, and will be reported as silent; disable or delete them there");
         return sections::converge_agents(run, hosts, SECTION, verb);
     };
     let install = Remote::node_step("programs", verb).arg("/usr/sbin/zabbix_agentd=zabbix-agent,/usr/bin/jq");
     run.step(hosts, &install.timeout(NO_TIME_LIMIT))?;
-    let findings = sync_hosts(run, &settings, verb)?.findings()?;
+    let synced = sync_hosts(run, &settings, verb)?;
+    let findings = synced.findings()?;
     // An agent must not get a key that Zabbix has refused for its host.
     let failures = findings.iter().filter(|finding| verb == Verb::Apply && finding.is_failing());
     let refused = hosts.named(failures.map(|finding| finding.target.as_str()));
@@ -72,14 +92,33 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
     let hosts = hosts.without(&refused);
     let poller = hosts.named(run.platform().bmc_poller().map(|host| host.name.as_str()));
     if verb == Verb::Apply {
-        run.provide_commands(&hosts, &["zbx-send"])?;
+        run.provide_commands(&hosts, REPORTER_COMMANDS)?;
         run.provide_commands(&poller, POLLER_COMMANDS)?;
     }
     let (for_all, for_poller): (Vec<_>, Vec<_>) =
-        secrets.into_iter().partition(|file| file.name() == "agents/zabbix.psk");
+        secrets.into_iter().partition(|file| !file.name().starts_with("agents/bmc-"));
     run.send(&hosts, &for_all)?;
     run.send(&poller, &for_poller)?;
-    sections::converge_agents(run, &hosts, SECTION, verb)
+    sections::converge_agents(run, &hosts, SECTION, verb)?;
+    if verb == Verb::Apply {
+        await_values(run, &hosts)?;
+    }
+    if synced.status > 1 { Ok(()) } else { notify(run, verb.as_str()) }
+}
+
+fn notify(run: &mut Run, subcommand: &str) -> Outcome {
+    let command = ["zbx-sync", "notify", subcommand, "--platform", &run.work.snapshot()];
+    sections::run_on_server(run, "zabbix", &command).map(drop)
+}
+
+fn await_values(run: &mut Run, hosts: &Hosts) -> Outcome {
+    let results = run.fan_out(hosts, &Remote::system("bash").args(["-c", AWAIT_VALUES]))?.results()?;
+    for result in results.iter().filter(|result| result.error.is_some()) {
+        let (why, fix) =
+            ("Zabbix has accepted no value of this host", "see `journalctl -u bareplane-checks` on it");
+        run.report_unresolved(&[run.finding(&result.host, "first-values", why, fix)]);
+    }
+    Ok(())
 }
 
 /// Zabbix also gets the selected hosts that are down.
@@ -89,6 +128,8 @@ fn sync_hosts(run: &mut Run, settings: &platform::Monitoring, verb: Verb) -> Out
         "--import",
         &run.work.write("templates.yaml", templates)?,
         "--template=Bareplane checks",
+        "--template=Bareplane platform",
+        "--cluster-template=Bareplane platform",
         "--bmc-template=Bareplane machine",
         "--interfaces=agent",
         "--tag=role={role}",
@@ -97,5 +138,7 @@ fn sync_hosts(run: &mut Run, settings: &platform::Monitoring, verb: Verb) -> Out
         &run.work.write("monitored", run.inventory.selected().to_records()?)?,
     ]);
     args.extend(settings.templates.iter().map(|name| format!("--template={name}")));
+    // Each pod that ends would send a message about its link.
+    args.extend(settings.notify.is_some().then(|| format!("--macro={INTERFACE_FILTER}")));
     sections::on_server(run, "zabbix", "zbx-sync", verb, &args)
 }

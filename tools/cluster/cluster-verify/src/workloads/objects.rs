@@ -1,0 +1,163 @@
+//! Judges objects by their own status.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use kubernetes::{Condition, ObjectMeta, Quantity};
+use records::Finding;
+use serde::Deserialize;
+
+use crate::checks::{comma_list, failure, warning};
+
+const MAX_JOB_HOURS: u64 = 12;
+
+#[derive(Deserialize)]
+pub(super) struct Object<Status: Default> {
+    pub(super) metadata: ObjectMeta,
+    #[serde(default)]
+    status: Status,
+}
+
+pub(super) type Job = Object<Progress>;
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Progress {
+    conditions: Vec<Condition>,
+    start_time: String,
+    active: u32,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Phase {
+    phase: String,
+    message: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Usage {
+    hard: BTreeMap<String, Quantity>,
+    used: BTreeMap<String, Quantity>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Health {
+    expected_pods: u32,
+    current_healthy: u32,
+    desired_healthy: u32,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Scaling {
+    conditions: Vec<Condition>,
+    current_replicas: u32,
+    desired_replicas: u32,
+}
+
+pub(super) fn target(kind: &str, metadata: &ObjectMeta) -> String {
+    format!("{}/{kind}/{}", metadata.namespace, metadata.name).trim_start_matches('/').to_owned()
+}
+
+/// Returns the job's cron job, if it has one.
+pub(super) fn job_target(job: &Job) -> String {
+    let schedule = job.metadata.controller().filter(|owner| owner.kind == "CronJob");
+    schedule.map_or_else(
+        || target("job", &job.metadata),
+        |owner| format!("{}/cronjob/{}", job.metadata.namespace, owner.name),
+    )
+}
+
+fn condition<'a>(conditions: &'a [Condition], kind: &str, status: &str) -> Option<&'a Condition> {
+    conditions.iter().find(|condition| condition.kind == kind && condition.status == status)
+}
+
+/// Of a cron job, only the last run that has ended counts.
+pub(super) fn check_jobs(jobs: &[Job], now: SystemTime) -> Vec<Finding> {
+    let mut jobs: Vec<_> = jobs.iter().collect();
+    jobs.sort_by_key(|job| &job.status.start_time);
+    let (mut findings, mut last_failures) = (Vec::new(), BTreeMap::new());
+    for job in jobs {
+        let [failed, complete] =
+            ["Failed", "Complete"].map(|kind| condition(&job.status.conditions, kind, "True"));
+        let started_at = values::time::parse_system_time(&job.status.start_time).unwrap_or(now);
+        if failed.or(complete).is_some() {
+            last_failures.insert(job_target(job), failed);
+        } else if job.status.active > 0 && started_at + Duration::from_hours(MAX_JOB_HOURS) < now {
+            findings.push(warning(
+                "job-running",
+                &job_target(job),
+                format!("it has been running for more than {MAX_JOB_HOURS} hours"),
+            ));
+        }
+    }
+    let report = |(target, cause): (String, Option<&Condition>)| {
+        Some(warning("job-failed", &target, format!("it has failed: {:.300}", cause?.message)))
+    };
+    findings.extend(last_failures.into_iter().filter_map(report));
+    findings
+}
+
+pub(super) fn check_volume(Object { metadata, status }: &Object<Phase>) -> Option<Finding> {
+    match status.phase.as_str() {
+        "Failed" => Some(failure(
+            "volume",
+            &target("pv", metadata),
+            format!("it has failed: {:.300}", status.message),
+        )),
+        "Pending" => Some(warning("volume", &target("pv", metadata), "it is not available")),
+        _ => None,
+    }
+}
+
+/// A claim that no pod uses may be waiting for its first.
+pub(super) fn check_claim(
+    Object { metadata, status }: &Object<Phase>,
+    in_use: &BTreeSet<String>,
+) -> Option<Finding> {
+    let target = target("pvc", metadata);
+    match status.phase.as_str() {
+        "Lost" => Some(failure("claim", &target, "it has lost its volume")),
+        "Pending" if in_use.contains(&target) => Some(warning("claim", &target, "it gets no volume")),
+        _ => None,
+    }
+}
+
+pub(super) fn check_quota(Object { metadata, status }: &Object<Usage>) -> Option<Finding> {
+    let exceeded =
+        comma_list(status.hard.keys().filter(|name| status.used.get(*name) > status.hard.get(*name)));
+    (!exceeded.is_empty())
+        .then(|| warning("quota", &target("quota", metadata), format!("it is exceeded for {exceeded}")))
+}
+
+pub(super) fn check_autoscaler(Object { metadata, status }: &Object<Scaling>) -> Option<Finding> {
+    let Scaling { conditions, current_replicas, desired_replicas } = status;
+    let failed =
+        ["AbleToScale", "ScalingActive"].iter().find_map(|kind| condition(conditions, kind, "False"));
+    let why = match failed.or_else(|| condition(conditions, "ScalingLimited", "True")) {
+        Some(cause) if ["ScalingDisabled", "TooFewReplicas"].contains(&cause.reason.as_str()) => return None,
+        Some(cause) => format!("it cannot scale: {:.300}", cause.message),
+        None if current_replicas == desired_replicas => return None,
+        None => format!("it wants {desired_replicas} replicas, and has {current_replicas}"),
+    };
+    Some(warning("autoscaler", &target("hpa", metadata), why))
+}
+
+pub(super) fn check_budget(Object { metadata, status }: &Object<Health>) -> Option<Finding> {
+    let Health { expected_pods, current_healthy, desired_healthy } = *status;
+    let why = format!("it has {current_healthy} of {desired_healthy} healthy pods");
+    (expected_pods > 0 && current_healthy < desired_healthy)
+        .then(|| warning("disruption-budget", &target("pdb", metadata), why))
+}
+
+pub(super) fn check_api_service(Object { metadata, status }: &Object<Progress>) -> Option<Finding> {
+    let cause = condition(&status.conditions, "Available", "False")?;
+    Some(warning(
+        "aggregated-api",
+        &target("apiservice", metadata),
+        format!("it is unavailable: {:.300}", cause.message),
+    ))
+}

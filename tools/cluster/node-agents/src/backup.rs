@@ -1,0 +1,38 @@
+//! Renders the step that copies each backup of the timer off the machine.
+
+use platform::Role;
+
+use crate::section::{Section, Setting};
+use crate::sources::{BACKUP_CA, BACKUP_RECIPIENTS, BACKUP_SECRET};
+use crate::unit_file::{HEADER, environment, exec_start};
+
+pub(crate) const DROP_IN: &str = "/etc/systemd/system/bareplane-backup.service.d/50-offsite.conf";
+const DOCUMENT: &str = "/etc/bareplane/agents/backup.json";
+
+pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
+    let mut section = Section::new(&[BACKUP_SECRET, BACKUP_CA, BACKUP_RECIPIENTS, DOCUMENT, DROP_IN]);
+    // The flow takes a backup whenever this document changes, so it has little else.
+    let mut platform = platform::Platform { monitoring: None, logging: None, ..setting.platform.clone() };
+    let offsite = platform.cluster.backup.as_mut().and_then(|backup| backup.offsite.as_mut());
+    let Some(offsite) = offsite.filter(|_| setting.host.has_role(Role::ControlPlane)) else {
+        return Ok(section);
+    };
+    section.add_source(BACKUP_RECIPIENTS, setting.sources)?;
+    BACKUP_RECIPIENTS.clone_into(&mut offsite.recipients_file);
+    platform.logins.retain(|name, _| name == "backup" && offsite.url.starts_with("s3://"));
+    for login in platform.logins.values_mut() {
+        login.password =
+            section.add_source(BACKUP_SECRET, setting.sources)?.then(|| format!("file:{BACKUP_SECRET}"));
+        login.ca_file = section.add_source(BACKUP_CA, setting.sources)?.then(|| BACKUP_CA.to_owned());
+    }
+    section.add_document(DOCUMENT, &platform)?;
+    let proxy = platform.network.proxy.as_ref().map(|proxy| {
+        environment(&format!("ALL_PROXY={}", proxy.url))
+            + &environment(&format!("NO_PROXY={}", platform.no_proxy().join(",")))
+    });
+    let push = exec_start(&[&setting.tool("backup-store"), "push", DOCUMENT], false);
+    // Without a limit, a share that hangs would prevent all later backups.
+    section
+        .add(DROP_IN, format!("{HEADER}[Service]\nTimeoutStartSec=6h\n{}{push}", proxy.unwrap_or_default()));
+    Ok(section)
+}

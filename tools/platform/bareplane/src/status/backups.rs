@@ -1,0 +1,69 @@
+//! Judges the backups of the control planes, and their copies.
+
+use std::time::Duration;
+
+use records::Status;
+
+use super::Survey;
+use super::report::{Report, coarse};
+
+const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
+
+/// Adds the problems of the backups, and describes the newest.
+pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
+    let schedule = survey.platform.cluster.backup.as_ref().map_or("daily", |backup| &backup.schedule);
+    let planes = survey.results(survey.platform.control_planes(), "ages", report);
+    for (host, _) in planes.iter().filter(|_| schedule != "off") {
+        let units = survey.probes.get(host, "units");
+        if units.has_result()
+            && survey.require_units(host, units, &["bareplane-backup.timer"], report)
+            && let Some(why) = last_failure(survey, host, schedule)
+        {
+            report.add(
+                Status::Fail,
+                "backup",
+                host,
+                why,
+                &survey.ssh(host, "journalctl -u bareplane-backup -n 20"),
+            );
+        }
+    }
+    let (cluster, next) = (&survey.platform.cluster.name, survey.ssh("", "systemctl start bareplane-backup"));
+    match planes.iter().filter_map(|(host, _)| survey.age(host, "backup")).min() {
+        None if planes.is_empty() => "backup not checked".to_owned(),
+        None => {
+            if schedule != "off" {
+                report.add(Status::Warn, "backup", cluster, "no control plane has a backup yet", &next);
+            }
+            "no backup".to_owned()
+        }
+        Some(age) => {
+            if schedule == "daily" && age > MAX_DAILY_BACKUP_AGE {
+                report.add(
+                    Status::Fail,
+                    "backup",
+                    cluster,
+                    format!("the newest backup is {} old", coarse(age)),
+                    &next,
+                );
+            }
+            format!("last backup {} ago", coarse(age))
+        }
+    }
+}
+
+/// Returns what is wrong with a host's last run. A reboot clears the unit's state, so the age of the copy counts too.
+fn last_failure(survey: &Survey, host: &str, schedule: &str) -> Option<String> {
+    let copy_age =
+        survey.age(host, "offsite-settings").map(|settings| survey.age(host, "offsite").unwrap_or(settings));
+    if survey.probes.get(host, "units").words("bareplane-backup.service").first() == Some(&"failed") {
+        let is_uncopied =
+            survey.age(host, "backup").is_some_and(|age| Some(age + Duration::from_secs(1)) < copy_age);
+        return Some(format!(
+            "the last backup {}",
+            if is_uncopied { "has not reached the off-site store" } else { "failed" }
+        ));
+    }
+    let age = copy_age.filter(|age| schedule == "daily" && *age > MAX_DAILY_BACKUP_AGE)?;
+    Some(format!("no backup has reached the off-site store for {}", coarse(age)))
+}

@@ -1,0 +1,63 @@
+//! Sorts the findings about components and objects of the cluster into their areas.
+
+use platform::Role;
+use records::{Finding, Status};
+
+use super::cluster::kubectl;
+use super::probes::Probe;
+use super::report::Report;
+use super::{Scope, Survey};
+use crate::remote::shell_line;
+
+pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
+    let (mut components, mut workloads) = (Report::new("components"), Report::new("workloads"));
+    let hosts = survey
+        .platform
+        .hosts
+        .iter()
+        .filter(|host| host.roles != [Role::Worker] && survey.probes.is_reached(&host.name));
+    let mut probes = survey.results(hosts, "components", &mut components);
+    // If the API is away, the area says so already.
+    if survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0)) {
+        probes.extend(survey.cluster_result("objects", Probe::has_result, &mut workloads));
+    }
+    let mut findings = [components.findings, workloads.findings].concat();
+    // Hosts with the commands of an earlier release keep their status.
+    for finding in findings.iter_mut().filter(|_| survey.scope == Scope::Everything) {
+        finding.status = Status::Warn;
+    }
+    let mut adopted = Report::new("components");
+    adopted.adopt(probes.iter().flat_map(|(_, probe)| probe.records("finding")).collect(), |finding| {
+        next_command(survey, finding)
+    });
+    findings.extend(adopted.findings);
+    for report in reports {
+        let own = findings.extract_if(.., |finding| area(finding) == report.area);
+        // The state of a pod is the cause of its workload's, whereas a component follows its node.
+        let position = if report.area == "rollouts" { 0 } else { report.findings.len() };
+        report.findings.splice(position..position, own.collect::<Vec<_>>());
+    }
+}
+
+fn area(finding: &Finding) -> &'static str {
+    match finding.target.split(' ').next().unwrap_or_default() {
+        "haproxy" => "balancers",
+        "etcd" => "etcd",
+        object if object.contains('/') || finding.check == "workloads-not-checked" => "rollouts",
+        _ => "nodes",
+    }
+}
+
+fn next_command(survey: &Survey, finding: &Finding) -> String {
+    if let Some((component, host)) = finding.target.split_once(" on ") {
+        return match component.split(' ').next().unwrap_or_default() {
+            unit @ ("haproxy" | "kubelet") => survey.ssh(host, &format!("journalctl -u {unit} -n 30")),
+            pod => kubectl(survey, &format!("-n kube-system logs --prefix -l component={pod}")),
+        };
+    }
+    match finding.target.split('/').collect::<Vec<_>>()[..] {
+        [namespace, kind, name] => kubectl(survey, &shell_line(&["-n", namespace, "describe", kind, name])),
+        [kind, name] => kubectl(survey, &shell_line(&["describe", kind, name])),
+        _ => kubectl(survey, "-n kube-system get pods -o wide"),
+    }
+}

@@ -1,0 +1,173 @@
+//! The subcommand `monitor`: runs the checks of one host, and sends its problems to Zabbix.
+
+use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
+use std::time::Duration;
+use std::{fs, path::Path};
+
+use cli::{Answer, Context, Error, Input, Out, Result};
+use platform::{Host, Platform, Role};
+use process::{ProcessExit, RunOptions};
+use records::Finding;
+use serde_json::{Value, json};
+
+use super::operation::Operation;
+use super::probes::{Probes, RATES_DIR};
+use super::render::{check_value, worst_first, zabbix_value};
+use super::report::Report;
+use super::{Scope, StatusArgs, Survey, problems};
+use crate::remote::RemoteArgs;
+
+const CHECK_TIMEOUT: Duration = Duration::from_secs(40);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const SEND_TIMEOUT: Duration = Duration::from_mins(1);
+const STATE_DIR: &str = "/var/lib/bareplane/monitor";
+/// The item by which one host says why another is silent or out of order.
+const EXCUSE_KEY: &str = "bareplane.excuse";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct MonitorArgs {
+    /// The platform document
+    #[arg(value_name = "PLATFORM")]
+    file: Input,
+    /// This machine's name in the platform document [default: its hostname]
+    #[arg(long, value_name = "NAME")]
+    host: Option<String>,
+    /// Directory of Bareplane's commands
+    #[arg(long, value_name = "DIR", default_value = "/usr/local/bin")]
+    commands: String,
+}
+
+pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
+    let (platform, name) =
+        (&args.file.parse_document(platform::parse)?, cli::host_name(args.host.as_deref())?);
+    let invalid = |reason: &str| Error::invalid(format!("reading {}", args.file), reason);
+    let host = platform.host(&name).ok_or_else(|| invalid(&format!("no host is called {name}")))?;
+    let zabbix = platform.endpoints.zabbix.as_ref().ok_or_else(|| invalid("it has no endpoints.zabbix"))?;
+    fs::create_dir_all(RATES_DIR).unwrap_or_else(|error| cli::warn(format!("creating {RATES_DIR}: {error}")));
+    let args =
+        &StatusArgs { remote: RemoteArgs::for_hints(&args.commands), pipeline: Vec::new(), timeout: None };
+    let is_reporter = is_reporter(platform, host);
+    let probes = &Probes::run_here(args, platform, host, is_reporter, CHECK_TIMEOUT)?;
+    if let Some(reason) = process::requested_reason() {
+        return Err(Error::unavailable("running the checks", reason));
+    }
+    let survey = |scope| Survey { args, platform, probes, scope };
+    let [own, cluster] = [Scope::Host(&name), Scope::Cluster(&name)].map(|scope| {
+        let mut reports = survey(scope).reports();
+        drop_machine_alarms(&mut reports, &probes.get(&name, "machine-limits").records("finding"));
+        reports
+    });
+    let operation = Operation::seen_by(&survey(Scope::Host(&name)), &name);
+    let mut values = Vec::new();
+    if let Operation::Running(hosts) = &operation {
+        values.extend(hosts.iter().map(|host| zabbix_value(host, EXCUSE_KEY, "planned")));
+    }
+    values.extend(summaries(host, &own, &cluster));
+    values.extend(problems::values(&name, &own, &operation));
+    if is_reporter {
+        let unready = worst_first(&cluster).into_iter().filter(|finding| finding.check == "node-ready");
+        let hosts = unready.filter_map(|finding| {
+            platform.hosts.iter().find(|host| platform.matches_node_name(host, &finding.target))
+        });
+        values.extend(hosts.map(|host| zabbix_value(&host.name, EXCUSE_KEY, "not ready")));
+        values.extend(problems::values(&platform.zabbix_cluster_host(), &cluster, &operation));
+    }
+    values.iter().try_for_each(|value| out.emit(value))?;
+    send(&values, &zabbix.server, &platform.psk_identity())?;
+    // `status` and cluster-up read the file's time.
+    fs::create_dir_all(STATE_DIR)
+        .and_then(|()| fs::write(Path::new(STATE_DIR).join("sent"), ""))
+        .context(format!("writing {STATE_DIR}"))?;
+    Ok(Answer::Yes)
+}
+
+/// The first control plane whose API port is open reports for the cluster; if none is, each does. Two reporters send the
+/// same IDs, and so raise one problem.
+fn is_reporter(platform: &Platform, host: &Host) -> bool {
+    let is_open = |address| {
+        TcpStream::connect_timeout(&SocketAddr::new(address, platform.network.api_port), CONNECT_TIMEOUT)
+            .is_ok()
+    };
+    host.has_role(Role::ControlPlane)
+        && platform
+            .control_planes()
+            .find(|plane| plane.addresses().take(1).any(is_open))
+            .is_none_or(|first| first.name == host.name)
+}
+
+/// Keeps of the hardware only what follows from `monitoring.limits`. The template `Bareplane machine` has the rest.
+fn drop_machine_alarms(reports: &mut [Report], by_machine: &[Finding]) {
+    let is_same = |left: &Finding, right: &Finding| {
+        (&left.target, &left.check, left.status) == (&right.target, &right.check, right.status)
+    };
+    for report in reports.iter_mut().filter(|report| report.area == "hardware") {
+        report.findings.retain(|finding| {
+            finding.tool == "thresh"
+                && finding.check != "part-present"
+                && !by_machine.iter().any(|other| is_same(finding, other))
+        });
+    }
+}
+
+/// Returns an item for each command of the host's roles, as monitor-check names them. They raise no problem themselves.
+fn summaries(host: &Host, own: &[Report], cluster: &[Report]) -> Vec<Value> {
+    fn findings<'a>(reports: &'a [Report], area: &str) -> Vec<&'a Finding> {
+        worst_first(reports.iter().filter(|report| report.area == area))
+    }
+    let mut checks = Vec::new();
+    if host.has_role(Role::Lb) {
+        let is_about_address =
+            |finding: &&Finding| finding.check == "address" || finding.why.starts_with("vip-status");
+        let (address, servers) = findings(own, "balancers").into_iter().partition(is_about_address);
+        checks.extend([("lb-stats", servers), ("vip-status", address)]);
+    }
+    if host.has_role(Role::ControlPlane) {
+        checks.extend([
+            ("etcd-check", findings(cluster, "etcd")),
+            ("cluster-verify", findings(cluster, "nodes")),
+        ]);
+    }
+    if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
+        checks.push(("cert-expiry", findings(own, "certificates")));
+    }
+    if checks.is_empty() {
+        checks.push(("systemctl", worst_first(own)));
+    }
+    let discovery: Value =
+        checks.iter().map(|(name, _)| json!({"{#CHECK}": name, "{#TRIGGERS}": "none"})).collect();
+    let values = checks.iter().map(|(name, findings)| check_value(&host.name, name, findings));
+    std::iter::once(zabbix_value(&host.name, "bareplane.checks", &discovery.to_string()))
+        .chain(values)
+        .collect()
+}
+
+/// Fails unless Zabbix accepts the lists. A problem whose item does not exist yet is sent again by the next run.
+fn send(values: &[Value], server: &str, psk_identity: &str) -> Result<()> {
+    let mut command = Command::new("zbx-send");
+    command.args([
+        "--server",
+        server,
+        "--psk-identity",
+        psk_identity,
+        "--psk",
+        "file:/etc/bareplane/agents/zabbix.psk",
+    ]);
+    // Zabbix 7 reloads its configuration every ten seconds.
+    command.args(["--discovery-timeout", "15s"]);
+    let input = values.iter().map(|value| format!("{value}\n")).collect::<String>().into_bytes();
+    let output = process::run(&mut command, &RunOptions { input, ..RunOptions::with_timeout(SEND_TIMEOUT) })
+        .context("running zbx-send")?;
+    let (context, messages) = (format!("sending to {server}"), String::from_utf8_lossy(&output.stderr));
+    if !matches!(output.exit, ProcessExit::Code(0 | 1)) {
+        return Err(Error::unavailable(context, messages.lines().next().unwrap_or("no response")));
+    }
+    let mut refused = serde_json::Deserializer::from_slice(&output.stdout)
+        .into_iter::<Value>()
+        .map_while(std::result::Result::ok);
+    refused.find(|item| item["key"] == problems::LIST_KEY).map_or(Ok(()), |item| {
+        let reason = format!("it accepts no values for the host {}", item["host"]);
+        Err(Error::unavailable(context, reason)
+            .hint("`cluster-up --part monitoring` creates the host and links its template"))
+    })
+}
