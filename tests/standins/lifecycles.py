@@ -164,7 +164,10 @@ class Handler(http_stub.Handler):
             self.sync_indexes()
         match self.command, path.split("/")[1:]:
             case "GET", [""]:
-                return 200, {"cluster_uuid": CONTROL.get("uuid") or self.get("/_cluster/state/version")["cluster_uuid"]}
+                state = self.get("/_cluster/state/version")
+                if "error" in state:
+                    return state["status"], state
+                return 200, {"cluster_uuid": CONTROL.get("uuid") or state["cluster_uuid"]}
             case "PUT", ["_test"]:
                 CONTROL.update(json.loads(body))
                 return 200, CONTROL

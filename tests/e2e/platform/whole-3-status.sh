@@ -36,7 +36,7 @@ status() { bareplane status --timeout 30s platform.yaml "$@"; }
 status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not) and (.status != \"warn\" or (.target | contains(\" on \") | not)))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
-has_mail "$WORK/mail" '^Problem: .*test' || fail "no test message has arrived"
+has_mail "$WORK/mail" '^Problem: Test' || fail "no test message has arrived"
 await_green
 eventually 90 status --format text
 cat "$OUT"

@@ -10,7 +10,7 @@ platform_lab 1
 serve_watched_site
 await_calm
 expect 0 cluster-up apply --part monitoring --test-alarm platform.yaml
-has_mail "$WORK/mail" '^Problem: .*test' || fail "no test message has arrived"
+has_mail "$WORK/mail" '^Problem: Test' || fail "no test message has arrived"
 
 assert_alarms crash_loop backup elasticsearch disk haproxy shipper silence certificate
 assert_alarms worker ingress scheduler

@@ -190,7 +190,10 @@ pub(super) fn observers(platform: &Platform) -> Vec<&str> {
 
 /// Returns the hosts' script with its variables. `check_timeout` lets a check report a dead peer in time.
 fn script(args: &StatusArgs, platform: &Platform, mode: Mode, check_timeout: Duration) -> Result<String> {
-    let mut document = serde_json::to_value(platform.without_addons()).invalid("printing the document")?;
+    let mut reduced = platform.without_addons();
+    // An off-site store is not valid without its login.
+    (reduced.cluster.backup, reduced.cluster.certificate_renewal) = (None, None);
+    let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
     if let Some(sections) = document.as_object_mut() {
         sections.retain(|name, _| {
             ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
