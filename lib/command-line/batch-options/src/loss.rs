@@ -48,9 +48,15 @@ pub fn load_or_reset<T>(
     let is_newer = matches!(ledger, Err(batch_spool::Error::NewerLedger { .. }));
     match load().and_then(|state| ledger.context("continuing from the state").map(|_| state)) {
         Ok(state) => Ok((state, false)),
-        Err(error) if is_newer => Err(error),
+        Err(error) if is_newer || is_intact(path) => Err(error),
         Err(error) => cli::quarantine_state(path, max_version, error).map(|()| (None, true)),
     }
+}
+
+/// Whether the file is a complete JSON object. If it cannot be loaded, it is then another command's, and not damaged.
+fn is_intact(path: &Path) -> bool {
+    let content = files::read(path, files::MAX_STATE_BYTES).unwrap_or_default();
+    serde_json::from_slice::<serde_json::Map<_, _>>(&content).is_ok_and(|object| !object.is_empty())
 }
 
 /// Reports and returns what the spool has lost since the last call.

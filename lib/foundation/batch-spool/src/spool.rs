@@ -354,8 +354,6 @@ mod tests {
 
     use serde_json::json;
 
-    use serde_json::Value;
-
     use super::*;
     use crate::Error;
     use crate::pending_counts;
@@ -601,7 +599,7 @@ mod tests {
         let newer_state = fixture.read_file("state").replace("\"version\":1", "\"version\":2");
         fs::write(fixture.path("state"), newer_state).unwrap();
         assert!(
-            matches!(fixture.open_spool(&["cat", "cat"]), Err(Error::InvalidState(message)) if message.contains("version 2"))
+            matches!(fixture.open_spool(&["cat", "cat"]), Err(error @ Error::NewerLedger { .. }) if error.to_string().contains("version 2"))
         );
     }
 }

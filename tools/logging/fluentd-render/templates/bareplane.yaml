@@ -4,7 +4,7 @@
             - --state=/state/pods
             - --metrics=/state/pods.prom
             - --host=$(NODE_NAME)
-            - --roll-age=1s
+            - --roll-age=2s
 {% if max_spool_bytes %}
             - --max-spool-bytes={{ max_spool_bytes }}
 {% endif %}
@@ -31,7 +31,7 @@
             - --state=/state/journal
             - --metrics=/state/journal.prom
             - --directory=/var/log/journal
-            - --roll-age=1s
+            - --roll-age=2s
 {% if max_spool_bytes %}
             - --max-spool-bytes={{ max_spool_bytes }}
 {% endif %}
