@@ -64,7 +64,7 @@ registry_login() {
 # registry_pki DIR [DNS:NAME,…]: creates a CA, and a server certificate for loopback and these names.
 registry_pki() {
   # skopeo and buildah ignore a shifted clock, so the certificates are valid by both.
-  local name days=$((${DAYS_AHEAD:-0} + 2))
+  local name days=$((${DAYS_AHEAD:-0} + 90))
   for name in ca server; do
     openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$1/$name.key" 2>/dev/null
   done

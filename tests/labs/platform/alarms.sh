@@ -2,7 +2,7 @@
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 # The faults of tests/e2e/platform/whole-6-alarms.sh. Each has the functions break_NAME and mend_NAME, and a subject.
 
-declare -A SUBJECTS=(
+declare -gA SUBJECTS=(
   [crash_loop]='default/deployment/crasher.*(crash|Crash)'
   [backup]='cp2: the last backup has not reached the off-site store'
   [elasticsearch]='elasticsearch|es\.lan'

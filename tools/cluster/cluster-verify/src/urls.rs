@@ -58,7 +58,8 @@ fn check_url(url: &str, trust: &Trust, deadline: Instant) -> Finding {
         }
         (None, _, Some(days @ ..WARNING_DAYS)) => {
             let report = if days < FAILURE_DAYS { failure } else { warning };
-            report("url-certificate", url, format!("its certificate expires within {} days", days + 1))
+            let time = if days == 0 { "a day".to_owned() } else { format!("{} days", days + 1) };
+            report("url-certificate", url, format!("its certificate expires within {time}"))
         }
         (None, status, _) => {
             rule("url", Severity::High, "it responds").finding(url, Status::Pass).with_current(status)

@@ -7,7 +7,7 @@ use crate::snapshot::ApiServer;
 
 const API_READY_RULE: Rule =
     rule("api-ready", Severity::High, "a balancer only sends clients to API servers that are ready")
-        .fix("crictl logs of kube-apiserver on that host");
+        .fix("see /var/log/containers/kube-apiserver-*.log on that host");
 
 pub(super) fn check(servers: &[ApiServer]) -> Vec<Finding> {
     servers.iter().map(|server| check_ready(&API_READY_RULE, server)).collect()
