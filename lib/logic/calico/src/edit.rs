@@ -20,6 +20,8 @@ pub struct DesiredSettings {
     pub block_size: Option<u8>,
     /// The prefix length of a node's IPv6 block.
     pub block_size6: Option<u8>,
+    /// Whether to turn encryption on.
+    pub wireguard: bool,
 }
 
 const DEFAULT_AUTODETECT_METHOD: &str = "first-found";
@@ -35,6 +37,7 @@ impl DesiredSettings {
             autodetect: cni.map(|cni| cni.autodetect.clone()),
             block_size: cni.map(|cni| cni.block_size),
             block_size6: cni.map(|cni| cni.block_size6),
+            wireguard: cni.is_some_and(|cni| cni.wireguard),
         }
     }
 
@@ -80,6 +83,7 @@ impl DesiredSettings {
             SettingKind::NodeAddress => is_ipv6.then(|| "autodetect".to_owned()),
             SettingKind::Ipv6Support => Some("true".to_owned()),
             SettingKind::AssignIpv6 => cidr.map(|_| "true".to_owned()),
+            SettingKind::Wireguard => cidr.filter(|_| self.wireguard).map(|_| "true".to_owned()),
             SettingKind::Mtu | SettingKind::Backend => None,
         }
     }
@@ -204,6 +208,14 @@ mod tests {
 
     fn cidr_only() -> DesiredSettings {
         DesiredSettings { cidrs: vec!["10.244.0.0/16".parse().unwrap()], ..DesiredSettings::default() }
+    }
+
+    #[test]
+    fn wireguard_adds_the_variable_of_felix_for_the_families_in_use() {
+        let edited = edit_manifest(MANIFEST, &DesiredSettings { wireguard: true, ..cidr_only() }).unwrap();
+        let added = "            - name: FELIX_WIREGUARDENABLED\n              value: \"true\"\n";
+        assert!(edited.contains(added));
+        assert_eq!(edited.replace(added, ""), edit_manifest(MANIFEST, &cidr_only()).unwrap());
     }
 
     fn all_settings() -> DesiredSettings {

@@ -10,7 +10,7 @@ use crate::setting::{
 
 /// Each variable's name, setting kind and address family, and the variables after which to insert it, in
 /// order of preference.
-const CALICO_ENV_VARIABLES: [(&str, SettingKind, Family, &[&str]); 12] = [
+const CALICO_ENV_VARIABLES: [(&str, SettingKind, Family, &[&str]); 14] = [
     (
         "CALICO_IPV4POOL_CIDR",
         SettingKind::Cidr,
@@ -38,6 +38,8 @@ const CALICO_ENV_VARIABLES: [(&str, SettingKind, Family, &[&str]); 12] = [
     ("IP6", SettingKind::NodeAddress, Family::V6, &["IP_AUTODETECTION_METHOD", "IP"]),
     ("IP6_AUTODETECTION_METHOD", SettingKind::Autodetect, Family::V6, &["IP6"]),
     ("FELIX_IPV6SUPPORT", SettingKind::Ipv6Support, Family::V6, &["IP6_AUTODETECTION_METHOD", "IP6"]),
+    ("FELIX_WIREGUARDENABLED", SettingKind::Wireguard, Family::V4, &["IP"]),
+    ("FELIX_WIREGUARDENABLEDV6", SettingKind::Wireguard, Family::V6, &["FELIX_IPV6SUPPORT", "IP"]),
 ];
 
 /// Returns the settings of a Calico `DaemonSet`; empty for other objects.

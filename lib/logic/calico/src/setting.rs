@@ -46,6 +46,8 @@ pub enum SettingKind {
     Backend,
     /// Whether the CNI plugin assigns IPv6 addresses to pods: `true` or `false`.
     AssignIpv6,
+    /// Whether Felix encrypts the traffic between nodes.
+    Wireguard,
 }
 
 /// Whether a setting is present and in effect.

@@ -45,6 +45,7 @@ fn setting_name(kind: SettingKind) -> Option<&'static str> {
         | SettingKind::Vxlan
         | SettingKind::NodeAddress
         | SettingKind::Ipv6Support
+        | SettingKind::Wireguard
         | SettingKind::AssignIpv6 => return None,
     })
 }
