@@ -24,7 +24,8 @@
 //! ```
 //!
 //! The servers, the CA, the login and the section `logging` are taken from the document, as for the units of
-//! node-agents(1); options win. Without that section, prepare the data stream with
+//! node-agents(1); options win. Another server, named by `--url`, gets neither that login nor that CA.
+//! Without that section, prepare the data stream with
 //! es-setup(1): without its mapping, the labels `app` and `app.kubernetes.io/name` conflict.
 //!
 //! # Images

@@ -137,9 +137,17 @@ impl Setup {
                 format!("{host}:{port}")
             }
         };
-        let ca_file = options.ca_file.clone().or_else(|| platform.shipper_ca_file().map(PathBuf::from));
+        // Another server gets neither the document's login nor its CA.
+        let is_own_server = platform
+            .endpoints
+            .elasticsearch
+            .iter()
+            .any(|url| url.trim_end_matches('/') == urls[0].trim_end_matches('/'));
+        let ca_file =
+            options.ca_file.clone().or_else(|| is_own_server.then(|| document_ca_file(platform))?);
         let ca = ca_file.map(read_ca).transpose()?;
-        let (secret, is_token) = resolve_secret(platform, options);
+        let (secret, is_token) =
+            if is_own_server { resolve_secret(platform, options) } else { (options.secret.clone(), false) };
         // The Fluentd image expects its configuration in `/fluentd/etc`.
         let config_directory = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
         let mut ship_command = format!("efk-ship --url {}", urls.join(" --url "));
@@ -174,6 +182,19 @@ impl Setup {
             path,
         })
     }
+}
+
+/// The file may be only on the operator's machine, while a CI job renders the manifests.
+fn document_ca_file(platform: &Platform) -> Option<PathBuf> {
+    let path = PathBuf::from(platform.shipper_ca_file()?);
+    if path.exists() {
+        return Some(path);
+    }
+    cli::warn_with_hint(
+        format!("{} is missing, so the pods trust only the CAs of their image", path.display()),
+        "name a copy with --ca-file",
+    );
+    None
 }
 
 fn read_ca(path: PathBuf) -> cli::Result<String> {
