@@ -23,6 +23,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod upgrade;
+mod upload;
 
 use std::collections::BTreeMap;
 

@@ -43,6 +43,12 @@ fn compare<'a>(node: &'a Request, desired: &DesiredSettings) -> cli::Result<(Nod
     Ok((checker, differences))
 }
 
+fn lost_by_upload(node: &Request, desired: &DesiredSettings) -> cli::Result<Vec<Difference>> {
+    desired
+        .lost_by_upload(&node.checker(), &node.root, CLUSTER_SCOPE)
+        .context("reading the uploaded settings")
+}
+
 impl ClusterPlan {
     pub(crate) fn make(node: &Request, node_plan: &NodePlan) -> cli::Result<Self> {
         let (mut checker, differences) = compare(node, &node_plan.desired)?;
@@ -87,11 +93,21 @@ impl ClusterPlan {
             .filter(|(_, difference)| !Addon::ALL.iter().any(|addon| addon.owns(&difference.name)))
             .collect();
         plan.needs_upload = !uploaded.is_empty();
+        let mut lost = if plan.needs_upload { lost_by_upload(node, &node_plan.desired)? } else { Vec::new() };
+        lost.retain(|lost| differences[&Source::UploadedConfig].iter().all(|known| known.name != lost.name));
+        for Difference { name, current_value, .. } in &lost {
+            let value = current_value.as_deref().unwrap_or_default();
+            cli::warn_with_hint(
+                format!("the upload removes {name} ({value})"),
+                "to keep it, add it to the documents",
+            );
+        }
         for (object, is_kubelet) in [("configmap/kubeadm-config", false), ("configmap/kubelet-config", true)]
         {
             let mut differences = uploaded
                 .iter()
                 .map(|pair| pair.1)
+                .chain(&lost)
                 .filter(|d| d.name.starts_with("kubelet-config ") == is_kubelet)
                 .peekable();
             if differences.peek().is_some() {

@@ -255,6 +255,7 @@ pub(super) fn is_default(source: Source, name: &str, value: &str) -> bool {
     match (source, name.rsplit(' ').next().unwrap_or(name), value) {
         (_, "--node-cidr-mask-size" | "--node-cidr-mask-size-ipv4", "24")
         | (_, "--node-cidr-mask-size" | "--node-cidr-mask-size-ipv6", "64")
+        | (Source::KubeProxy, "mode", "iptables")
         | (Source::KubeletConfig, "maxPods", "110")
         | (Source::KubeletConfig, "failSwapOn", "true") => true,
         (Source::KubeletConfig, ..) => {

@@ -307,6 +307,7 @@ impl ObservedSettings {
             .extend(settings::uploaded_kubelet_settings(&flatten(&config_map("kubelet-config", "kubelet")?)));
         let names = array_items(&cluster["apiServer"]["certSANs"]).iter();
         uploaded_settings.extend(names.map(|name| san_setting(settings::UPLOADED_NAMES, &value_text(name))));
+        uploaded_settings.extend(super::upload::etcd_names(&cluster));
         for addon in Addon::ALL {
             let workload = decode::<Workload>(get_object, &addon.path())?;
             if addon == Addon::KubeProxy && (workload.is_some() || cluster["proxy"]["disabled"] != true) {
