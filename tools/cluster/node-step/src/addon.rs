@@ -15,6 +15,7 @@ use records::{Action, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::chart;
 use crate::objects::{Object, Objects, condense, has_objects, lines, may_hold_data, parse};
 use crate::step::{
     ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
@@ -193,23 +194,6 @@ impl Addon<'_, '_> {
         Ok((!output.exit.success()).then(|| condense(&text(&output.stdout))))
     }
 
-    /// Returns the digest of a chart's files and values, since an archive's own changes with the time of packaging.
-    /// The second one has the files in the order of the locale, as earlier releases recorded it.
-    fn chart_digests(&self) -> cli::Result<[String; 2]> {
-        let sums = self.step.read(&[
-            "tar",
-            "-xzf",
-            &self.file("tgz"),
-            "--to-command",
-            r#"echo "$TAR_FILENAME $(sha256sum)""#,
-        ])?;
-        let mut lines: Vec<_> = sums.split_inclusive('\n').collect();
-        lines.sort_unstable();
-        let values = read_file(&self.file("values"));
-        Ok([lines.concat(), self.step.feed(&["sort"], &sums)?]
-            .map(|sums| files::sha256_hex((sums + &values).as_bytes())))
-    }
-
     fn install(&self, recorded: Option<&Record>) -> Outcome {
         let (Args { name, namespace, .. }, chart) = (self.args, self.file("tgz"));
         let (kind, manifest, digests) = if exists(&chart) {
@@ -221,7 +205,7 @@ impl Addon<'_, '_> {
                 let why = "a release of this name exists, which cluster-up did not install";
                 return Err(self.refuse("addon-owner", "", why, "uninstall it, or leave the add-on out"));
             }
-            ("chart", release, self.chart_digests()?.to_vec())
+            ("chart", release, chart::digests(self.step, &chart, &read_file(&self.file("values")))?.to_vec())
         } else {
             let bytes = fs::read(self.file("yaml")).invalid(format!("reading {}", self.file("yaml")))?;
             ("manifest", text(&bytes), vec![files::sha256_hex(&bytes)])
@@ -250,7 +234,11 @@ impl Addon<'_, '_> {
             } else {
                 self.diff(&manifest)?
             };
-            if is_current && diff.is_none() && !manifest.is_empty() {
+            if is_current
+                && diff.is_none()
+                && !manifest.is_empty()
+                && !(kind == "chart" && chart::lacks_definitions(self.step, &chart)?)
+            {
                 return Ok(None);
             }
         }
@@ -336,7 +324,7 @@ impl Addon<'_, '_> {
             format!("owner=helm,name={name},status in (pending-install,pending-upgrade,pending-rollback)");
         self.step.call(&["kubectl", "-n", namespace, "delete", "secret", "-l", &pending])?;
         // Helm itself never upgrades the definitions in crds/.
-        let definitions = self.step.read(&["helm", "show", "crds", &chart])?;
+        let definitions = chart::definitions(self.step, &chart)?;
         if has_objects(&definitions) {
             self.apply("-", &definitions, true)?;
         }
@@ -360,10 +348,10 @@ impl Addon<'_, '_> {
             "--wait-for-jobs",
             &timeout,
         ]);
-        words.extend(
-            (!self.step.read(&["helm", "version", "--short"])?.starts_with("v3"))
-                .then_some("--force-conflicts"),
-        );
+        if !self.step.read(&["helm", "version", "--short"])?.starts_with("v3") {
+            // By itself, Helm 4 keeps client-side apply for a release of Helm 3, and then refuses to force.
+            words.extend(["--server-side=true", "--force-conflicts"]);
+        }
         let output = self.step.run(&words, "")?;
         if !output.exit.success() {
             let fix = format!("see `helm -n {namespace} status {name}`");

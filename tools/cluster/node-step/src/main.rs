@@ -27,6 +27,7 @@
 mod addon;
 mod backup_timer;
 mod balancer;
+mod chart;
 mod cluster;
 mod kubeconfig;
 mod objects;
