@@ -11,7 +11,7 @@ use crate::message::{self, LogSettings};
 use crate::operands::{self, Invocation};
 use crate::schema::{self, Schemas};
 use crate::usage_error::usage_error;
-use crate::{Context, Error, Format, Out, Result, empty, header, man, short_help};
+use crate::{Context, Error, Format, Out, Result, empty, header, man, short_help, suggestion};
 
 /// The metadata of a command, built by [`tool!`](crate::tool).
 #[derive(Clone, Copy, Debug)]
@@ -55,10 +55,11 @@ pub fn main_with<A: Parser>(
 ) -> ExitCode {
     let argv: Vec<OsString> = std::env::args_os().collect();
     message::init(LogSettings { tool: tool.name, reads: tool.reads, ..scan_log_settings(&argv) });
-    match parse_and_run(tool, argv, adapt, run) {
+    match parse_and_run(tool, argv.clone(), adapt, run) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
-            let mut hint = error.hint_text();
+            let file_hint = suggestion::missing_file_hint(&error.to_string(), &argv);
+            let mut hint = error.hint_text().or(file_hint.as_deref());
             let messages: Vec<_> = error.messages().collect();
             for (index, line) in messages.iter().enumerate() {
                 let is_last = index + 1 == messages.len();
@@ -94,10 +95,11 @@ fn parse_and_run<A: Parser>(
             let documented = unbuilt.map(operands::document);
             return print_text(&help(tool, documented, &argv, error));
         }
-        Err(error) => return Err(usage_error(&command, &argv, &error)),
+        Err(error) => return Err(usage_error(&command, tool.source, &argv, &error)),
     };
     empty::reject_empty_values(&command, &matches)?;
-    let args = A::from_arg_matches(&matches).map_err(|error| usage_error(&command, &argv, &error))?;
+    let args =
+        A::from_arg_matches(&matches).map_err(|error| usage_error(&command, tool.source, &argv, &error))?;
     let is_text = matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()));
     let mut out = Out::new(if is_text { Format::Text } else { Format::Json });
     let run_result = run(&args, &mut out);

@@ -5,11 +5,12 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
 
-use crate::Error;
 use crate::operands::Invocation;
+use crate::suggestion::{option_hint, verb_hint};
+use crate::{Error, header, short_help};
 
-/// Converts clap's multi-paragraph error into a one-line error with a hint.
-pub(crate) fn usage_error(command: &Command, argv: &[OsString], error: &clap::Error) -> Error {
+/// Converts clap's multi-paragraph error into a one-line error with a hint. `source` has the command's examples.
+pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], error: &clap::Error) -> Error {
     let error_text = redact_secret(error, &error.render().to_string());
     let mut paragraphs = error_text.split("\n\n").map(|paragraph| {
         paragraph.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
@@ -17,29 +18,42 @@ pub(crate) fn usage_error(command: &Command, argv: &[OsString], error: &clap::Er
     let message = paragraphs.next().unwrap_or_default();
     let message = simplify_message(message.strip_prefix("error: ").unwrap_or(&message));
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
+    // For unknown words, clap's tips go by resemblance.
+    let tip =
+        tip.filter(|_| !matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand));
     let typography_hint = typography::hint(&message).map(str::to_owned);
-    let hint =
-        typography_hint.or(tip).or_else(|| specific_hint(Invocation::scan(command, argv).command, error));
+    let invocation = Invocation::scan(command, argv);
+    let example = || {
+        let name = [&[command.get_name().to_owned()], &invocation.subcommands[..]].concat().join(" ");
+        let call = short_help::first_example(&header::examples(source), &name)?;
+        (error.kind() == ErrorKind::UnknownArgument)
+            .then(|| format!("`{name} -h` lists the options; for example: {call}"))
+    };
+    let hint = typography_hint
+        .or(tip)
+        .or_else(|| specific_hint(command, invocation.command, error))
+        .or_else(example);
     let hint = hint.unwrap_or_else(|| format!("`{} --help` shows how it is used", command.get_name()));
     Error::invalid("reading arguments", message).hint(hint)
 }
 
-/// Returns a hint for a missing subcommand, a missing `--` or a missing option.
-fn specific_hint(command: &Command, error: &clap::Error) -> Option<String> {
+/// Returns a hint for an unknown word, a missing `--` or a missing option.
+fn specific_hint(root: &Command, command: &Command, error: &clap::Error) -> Option<String> {
     match (error.kind(), error.get(ContextKind::InvalidArg)) {
         (ErrorKind::InvalidSubcommand, _) => {
-            let names: Vec<_> =
-                command.get_subcommands().map(Command::get_name).filter(|name| *name != "help").collect();
-            match names[..] {
-                [name] => Some(format!("put `{name}` before it")),
-                _ => Some(format!("put one of these before it: {}", names.join(", "))),
-            }
+            Some(verb_hint(command, &error.get(ContextKind::InvalidSubcommand)?.to_string()))
         }
-        (ErrorKind::UnknownArgument, Some(ContextValue::String(arg))) => (!arg.starts_with('-')
-            && command.get_arguments().any(Arg::is_last_set))
-        .then(|| "put `--` before it".to_owned()),
+        (ErrorKind::UnknownArgument, Some(ContextValue::String(arg))) => option_hint(root, command, arg)
+            .or_else(|| {
+                let may_be_passed_on = !arg.starts_with('-') && command.get_arguments().any(Arg::is_last_set);
+                may_be_passed_on.then(|| "put `--` before it".to_owned())
+            }),
         (ErrorKind::MissingRequiredArgument, Some(ContextValue::Strings(missing))) if missing.len() == 1 => {
-            let name = missing[0].strip_prefix("--")?.split(' ').next()?;
+            let Some(option) = missing[0].strip_prefix("--") else {
+                let operand = command.get_positionals().find(|arg| arg.to_string() == missing[0])?;
+                return Some(format!("add {}: {}", crate::man::value_name(operand), operand.get_help()?));
+            };
+            let name = option.split(' ').next()?;
             let help = command.get_arguments().find(|arg| arg.get_long() == Some(name))?.get_help()?;
             Some(format!("--{name}: {help}"))
         }
@@ -128,7 +142,7 @@ mod tests {
         let hint = |args: &[&str]| {
             let argv: Vec<OsString> = ["t"].iter().chain(args).map(Into::into).collect();
             let error = command.clone().try_get_matches_from(&argv).unwrap_err();
-            usage_error(&command, &argv, &error).hint_text().unwrap().to_owned()
+            usage_error(&command, "", &argv, &error).hint_text().unwrap().to_owned()
         };
         assert_eq!(hint(&["platform.yaml"]), "put `run` before it");
         assert_eq!(hint(&["run", "--db", "d", "uptime"]), "put `--` before it");
@@ -138,7 +152,7 @@ mod tests {
     #[test]
     fn usage_error_does_not_echo_secrets() {
         let message = |option, value| {
-            usage_error(&Args::command(), &[], &Args::try_parse_from(["t", option, value]).unwrap_err())
+            usage_error(&Args::command(), "", &[], &Args::try_parse_from(["t", option, value]).unwrap_err())
                 .to_string()
         };
         assert!(message("--number", "hunter 2").contains("'hunter 2'"));

@@ -32,6 +32,11 @@ pub(crate) fn lock_archive(path: &Path) -> Result<Lock> {
     }
 }
 
+/// Whether the file is shorter than a tar header, and lacks its padding.
+fn is_text(path: &Path) -> bool {
+    files::read(path, 512).is_ok_and(|bytes| bytes.contains(&b'\n') && !bytes.contains(&0))
+}
+
 /// A tar archive with an index of its files.
 #[derive(Clone, Debug)]
 pub(crate) struct Archive {
@@ -51,6 +56,10 @@ impl Archive {
         let limits = Limits::default();
         let add_path = |error: Error| match error {
             Error::Unreadable(reason) => Error::Unreadable(format!("{}: {reason}", path.display())),
+            Error::Truncated(_) if is_text(path) => Error::Unreadable(format!(
+                "{}: a text, not an image; img-build builds one from a Dockerfile",
+                path.display()
+            )),
             Error::Truncated(_) => Error::Truncated(path.display().to_string()),
             other => other,
         };

@@ -17,6 +17,8 @@ use crate::Args;
 use crate::routing::IndexTemplate;
 use crate::worker_pool::WorkerPool;
 
+const NOT_JSON: &str = "not a JSON object";
+
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
 pub(crate) type Lines = LineReader<InputReader<InterruptibleReader<File>>>;
@@ -152,7 +154,7 @@ impl Shipper {
             .bulk
             .add(line.bytes, line.number, index.as_deref(), || format!("{id_prefix}-{}", line.number))
         {
-            return self.reject(RowError::whole_row("not a JSON object").into_reject(
+            return self.reject(RowError::whole_row(NOT_JSON).into_reject(
                 line.number,
                 line.bytes,
                 line.length_bytes,
@@ -208,7 +210,12 @@ impl Shipper {
         }
         let context = format!("{SEND_CONTEXT}: line {}", reject.line);
         self.fatal_error.get_or_insert_with(|| {
-            Error::invalid(context, reject.error).hint("--reject FILE keeps such events and continues")
+            let hint = if reject.line == 1 && reject.error == NOT_JSON {
+                "pipe a plain log through log-parse first"
+            } else {
+                "--reject FILE keeps such events and continues"
+            };
+            Error::invalid(context, reject.error).hint(hint)
         });
         Ok(())
     }

@@ -101,10 +101,14 @@ pub(crate) fn locate(name: &str) -> Option<PathBuf> {
 pub(crate) fn command(name: &str) -> Result<Command> {
     let Some(entry) = entries().find(|entry| entry.name == name) else {
         let names = entries().map(|entry| entry.name).chain(["help", "init", "status", "monitor", "history"]);
-        let hint = platform::closest(name, names).map_or_else(
-            || format!("`bareplane help {}` searches by keyword", quoting::shell_word(name)),
-            |similar| format!("did you mean {similar}?"),
-        );
+        let hint = match (name, cli::mistyped(name, names)) {
+            ("plan" | "diff", _) => "`cluster-up plan platform.yaml` shows what would change".to_owned(),
+            ("apply" | "up" | "install" | "upgrade", _) => {
+                "`cluster-up apply platform.yaml` builds, changes and upgrades the platform".to_owned()
+            }
+            (_, Some(meant)) => format!("did you mean {meant}?"),
+            (_, None) => format!("`bareplane help {}` searches by keyword", quoting::shell_word(name)),
+        };
         return Err(Error::invalid("reading arguments", format!("no such command: {name}")).hint(hint));
     };
     let path = entry.locate().ok_or_else(|| {
