@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use cidr::Family;
 use conf::hosts::{Entry, Hosts, ManagedBlock};
-use file_transaction::{DesiredEntry, InspectionReport};
+use file_transaction::InspectionReport;
 use node::Machine;
 use platform::{Host, HostsLine, Platform, Role};
 use records::{Finding, Status};
@@ -17,6 +17,9 @@ pub(crate) const HOSTS_FILE: &str = "/etc/hosts";
 const LOCALHOST_LINES: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
 
 const MARKERS_CHECK: &str = "hosts-marks";
+
+/// Tells whether the host has an address.
+pub(crate) type AddressTest = fn(IpAddr) -> bool;
 
 pub(crate) fn block_lines(platform: &Platform) -> Vec<String> {
     all_names(platform).map(|line| line.to_string()).collect()
@@ -34,64 +37,20 @@ fn required_names(platform: &Platform) -> impl Iterator<Item = HostsLine> {
 }
 
 /// Checks a host's /etc/hosts and cloud-init settings.
-pub(crate) fn inspect(machine: &Machine, platform: &Platform, host: &Host) -> node::Result<InspectionReport> {
+pub(crate) fn inspect(
+    machine: &Machine,
+    platform: &Platform,
+    host: &Host,
+    is_local: AddressTest,
+) -> node::Result<InspectionReport> {
     let hosts_bytes = machine.read_bytes(HOSTS_FILE)?.unwrap_or_default();
     let mut report = InspectionReport::new(TOOL, &host.name);
-    check_cloud_init(machine, &mut report)?;
-    if let Some(desired_hosts) = check_hosts(&Hosts::new(hosts_bytes), platform, host, &mut report) {
+    crate::cloud_init::check(machine, platform, &mut report)?;
+    if let Some(desired_hosts) = check_hosts(&Hosts::new(hosts_bytes), platform, host, is_local, &mut report)
+    {
         report.desired_entries.push(machine.with_content(HOSTS_FILE, desired_hosts.as_bytes()));
     }
     Ok(report)
-}
-
-/// Checks `manage_etc_hosts`, which makes cloud-init rewrite the file at every boot, and plans a drop-in that
-/// disables it.
-fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
-    const CLOUD_CONFIG_DIR: &str = "/etc/cloud/cloud.cfg.d";
-    const DROP_IN_PATH: &str = "/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg";
-    const DROP_IN_CONTENT: &str =
-        "# By hosts-render: the block in /etc/hosts has to stay.\nmanage_etc_hosts: false\n";
-    let drop_ins = machine
-        .list_with_extension(CLOUD_CONFIG_DIR, "cfg")
-        .into_iter()
-        .map(|name| format!("{CLOUD_CONFIG_DIR}/{name}"));
-    let mut effective_setting = None;
-    for path in ["/etc/cloud/cloud.cfg".to_owned()].into_iter().chain(drop_ins) {
-        let config_text = machine.read_text(&path)?.unwrap_or_default();
-        if let Some((line, value)) = manage_etc_hosts(&config_text) {
-            effective_setting = Some((path, line, value.to_owned()));
-        }
-    }
-    if let Some((path, line, value)) = effective_setting.filter(|(.., value)| is_rewriting(value)) {
-        let reason = "cloud-init rewrites the file at every boot, which removes the block";
-        let finding = report.fail_fixable("hosts-cloud-init", reason).file(path).line(line);
-        finding.current(format!("manage_etc_hosts: {value}")).want("manage_etc_hosts: false");
-        report.desired_entries.push(DesiredEntry::file(DROP_IN_PATH, DROP_IN_CONTENT, 0o644));
-    }
-    // User data overrides all configuration files and cannot be edited here.
-    let user_data_path = "/var/lib/cloud/instance/cloud-config.txt";
-    let user_data_text = machine.read_text(user_data_path)?.unwrap_or_default();
-    if let Some((line, value)) = manage_etc_hosts(&user_data_text).filter(|(_, value)| is_rewriting(value)) {
-        let reason = "set in the instance's user data: cloud-init rewrites the file at every boot";
-        let finding = report.fail("hosts-cloud-init", reason).file(user_data_path).line(line);
-        finding.current(format!("manage_etc_hosts: {value}")).fix("remove it from the instance's user data");
-    }
-    Ok(())
-}
-
-/// Returns the line number and value of the last top-level `manage_etc_hosts` setting.
-fn manage_etc_hosts(text: &str) -> Option<(u32, &str)> {
-    let lines = (1..).zip(text.lines());
-    let values = lines.filter_map(|(line, text)| Some((line, text.strip_prefix("manage_etc_hosts:")?)));
-    values.last().map(|(line, value)| {
-        (line, value.split('#').next().unwrap_or(value).trim().trim_matches(['"', '\'']))
-    })
-}
-
-/// Returns whether a `manage_etc_hosts` value replaces the file: true values and `template` do; `localhost`
-/// only adds a line.
-fn is_rewriting(value: &str) -> bool {
-    ["true", "yes", "on", "template"].iter().any(|keyword| value.eq_ignore_ascii_case(keyword))
 }
 
 /// Returns an error message for each damaged marker.
@@ -108,6 +67,7 @@ fn check_hosts(
     current_hosts: &Hosts,
     platform: &Platform,
     host: &Host,
+    is_local: AddressTest,
     report: &mut InspectionReport,
 ) -> Option<Hosts> {
     let cluster_name = &platform.cluster.name;
@@ -157,7 +117,7 @@ fn check_hosts(
     for block in blocks.iter().filter(|block| block.name != *cluster_name) {
         check_renamed_cluster(block, &unmanaged_entries, platform, report);
     }
-    check_unmanaged_lines(unmanaged_entries.into_iter(), platform, host, report);
+    check_unmanaged_lines(unmanaged_entries.into_iter(), platform, host, is_local, report);
     check_localhost(&desired_hosts, report);
     (desired_hosts != *current_hosts).then_some(desired_hosts)
 }
@@ -193,6 +153,7 @@ fn check_unmanaged_lines(
     entries: impl Iterator<Item = Entry>,
     platform: &Platform,
     host: &Host,
+    is_local: AddressTest,
     report: &mut InspectionReport,
 ) {
     let mut platform_addresses: BTreeMap<String, Vec<IpAddr>> = BTreeMap::new();
@@ -211,6 +172,9 @@ fn check_unmanaged_lines(
                 Some(addresses) if addresses.contains(&entry.address) => NameProblem::Duplicate,
                 Some(_) if own_names.contains(&lowercase_name) && entry.address.is_loopback() => {
                     NameProblem::Loopback
+                }
+                Some(_) if own_names.contains(&lowercase_name) && is_local(entry.address) => {
+                    NameProblem::OtherNetwork
                 }
                 Some(_) => NameProblem::Conflict,
                 None => {
@@ -255,6 +219,7 @@ fn check_unmanaged_lines(
 enum NameProblem {
     Duplicate,
     Loopback,
+    OtherNetwork,
     Conflict,
 }
 
@@ -271,6 +236,9 @@ impl NameProblem {
                     "the host's own name resolves to an address that other hosts cannot reach",
                 )
                 .reference("kubernetes-sigs/kubespray#2368"),
+            Self::OtherNetwork => {
+                report.warn("hosts-conflict", "the host's own name also has another of its addresses")
+            }
             Self::Conflict => {
                 report.fail("hosts-conflict", "the name has two addresses, and either may be used")
             }
@@ -314,7 +282,13 @@ mod tests {
         let with_domain = PLATFORM.replace("network:\n", "network:\n  domain: lab.example\n");
         let platform = platform::parse(&with_domain).unwrap();
         let mut report = InspectionReport::new(TOOL, "cp1");
-        check_hosts(&Hosts::new(text), &platform, platform.host("cp1").unwrap(), &mut report);
+        check_hosts(
+            &Hosts::new(text),
+            &platform,
+            platform.host("cp1").unwrap(),
+            |address| address == IpAddr::from([192, 0, 2, 9]),
+            &mut report,
+        );
         let findings = report.findings.into_iter().map(|item| item.finding);
         findings
             .filter(|finding| finding.status != Status::Pass && finding.check != "hosts-block")
@@ -338,6 +312,8 @@ mod tests {
 
     #[test]
     fn conflicting_address_fails_and_duplicate_warns() {
+        assert_eq!(single_problem("10.77.0.99 cp1\n").1, Status::Fail);
+        assert_eq!(single_problem("192.0.2.9 cp1\n").1, Status::Warn, "a management network");
         assert_eq!(single_problem("10.77.0.99 w1\n"), ("hosts-conflict".into(), Status::Fail, Some(2)));
         assert_eq!(single_problem("10.77.0.31 w1 shop\n"), ("hosts-duplicate".into(), Status::Warn, Some(2)));
         assert!(problems("127.0.0.1 localhost\n10.77.0.31 shop\n10.9.9.9 w1.other.example\n").is_empty());
@@ -348,7 +324,13 @@ mod tests {
         let block_status = |text: &str| {
             let platform = platform::parse(PLATFORM).unwrap();
             let mut report = InspectionReport::new(TOOL, "cp1");
-            check_hosts(&Hosts::new(text), &platform, platform.host("cp1").unwrap(), &mut report);
+            check_hosts(
+                &Hosts::new(text),
+                &platform,
+                platform.host("cp1").unwrap(),
+                |address| address == IpAddr::from([192, 0, 2, 9]),
+                &mut report,
+            );
             report
                 .findings
                 .into_iter()
@@ -375,17 +357,6 @@ mod tests {
             single_problem("::1 localhost\n10.0.0.1 a\n10.0.0.2 A\n"),
             ("hosts-duplicate".into(), Status::Warn, Some(4))
         );
-    }
-
-    #[test]
-    fn parses_manage_etc_hosts() {
-        assert_eq!(
-            manage_etc_hosts("a: 1\nmanage_etc_hosts: localhost\nmanage_etc_hosts: 'True' # x\n"),
-            Some((3, "True"))
-        );
-        assert_eq!(manage_etc_hosts("  manage_etc_hosts: true\n# manage_etc_hosts: true\n"), None);
-        assert!(is_rewriting("True") && is_rewriting("template"));
-        assert!(!is_rewriting("localhost") && !is_rewriting("false") && !is_rewriting(""));
     }
 
     #[test]

@@ -43,7 +43,8 @@
 //! - hosts-marks: a marker of the block is missing, misplaced or duplicated; `plan`
 //!   and `apply` then refuse to run
 //! - hosts-block: the block does not match the platform document
-//! - hosts-conflict: a line outside the block gives a platform name another address
+//! - hosts-conflict: a line outside the block gives a platform name another address; only a
+//!   warning for the running host's own name with another of its addresses
 //! - hosts-renamed: a block with another cluster name lists this cluster's control plane
 //! - hosts-loopback: the host's own name points to 127.*, as Debian's installer
 //!   sets it; programs that look up their own address then get that one
@@ -51,7 +52,8 @@
 //! - hosts-case: a platform name has capital letters; Kubernetes uses only lower
 //!   case
 //! - hosts-localhost: localhost is missing, or is another machine
-//! - hosts-cloud-init: cloud-init rewrites the file at every boot
+//! - hosts-cloud-init: cloud-init rewrites the file at every boot. A drop-in turns that off.
+//!   If the instance's data turns it on, as on Proxmox, cloud-init's template gets the block
 //!
 //! `apply` fixes hosts-block and hosts-cloud-init. It reports the other failures with
 //! status 1; change those lines yourself.
@@ -59,7 +61,8 @@
 //!
 //! # Files
 //!
-//! `/etc/hosts` and `/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg`. Journals are
+//! `/etc/hosts`, `/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg` and
+//! `/etc/cloud/templates/hosts.FAMILY.tmpl`. Journals are
 //! in `/var/lib/bareplane/undo/hosts-render`.
 //!
 //! # Exit status
@@ -74,10 +77,12 @@
 //!
 //! Links are followed. Owner, mode and line endings (LF or CRLF) are kept.
 
-// `checks` compares /etc/hosts and the cloud-init settings with the platform document, and returns a report
+// `checks` and `cloud_init` compare the host with the platform document, and return a report
 // of findings and desired files. The `plan_apply` crate prints, applies or undoes that report.
 mod checks;
+mod cloud_init;
 
+use std::net::UdpSocket;
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
@@ -178,7 +183,9 @@ impl TargetArgs {
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
-        let report = checks::inspect(&Machine::tree(&self.target.root), platform, host);
+        let is_local: checks::AddressTest =
+            if self.target.is_live() { |address| UdpSocket::bind((address, 0)).is_ok() } else { |_| false };
+        let report = checks::inspect(&Machine::tree(&self.target.root), platform, host, is_local);
         Ok(Inspection { tree, report: report.context("looking at the machine")? })
     }
 }
