@@ -1,5 +1,6 @@
 //! Asks a host over ssh for its name, addresses and operating system.
 
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::process::Command;
 use std::time::Duration;
@@ -13,6 +14,8 @@ use crate::init::InitArgs;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The prefixes of the interfaces that a running cluster adds.
+const CLUSTER_INTERFACES: [&str; 7] = ["cali", "cilium", "cni", "flannel", "kube-", "tunl", "vxlan.calico"];
 /// Each line of the output starts with a label, since a login may print a banner.
 const SCRIPT: &str = r#"PATH=$PATH:/usr/sbin:/sbin
 echo "name $(uname -n)"; echo "user $(id -un)"; echo "ssh $SSH_CONNECTION"
@@ -44,9 +47,40 @@ pub(crate) struct Facts {
     pub(crate) port: u16,
     pub(crate) is_enforcing_selinux: bool,
     pub(crate) os: Option<String>,
+    /// At least one. The first is for the cluster.
+    pub(crate) links: Vec<Link>,
+}
+
+/// An address of a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Link {
     pub(crate) interface: String,
     pub(crate) address: IpAddr,
     pub(crate) network: Cidr,
+}
+
+/// Moves each host's address for the cluster to the front. It is in `wanted`, and no other host has it, as all have
+/// the one behind Vagrant's NAT. Returns another network that could serve all hosts.
+pub(crate) fn choose_links(hosts: &mut [&mut Facts], wanted: &[Cidr]) -> Option<Cidr> {
+    let mut owners: HashMap<IpAddr, usize> = HashMap::new();
+    for link in hosts.iter().flat_map(|host| &host.links) {
+        *owners.entry(link.address).or_default() += 1;
+    }
+    let is_shared = |link: &Link| owners[&link.address] > 1;
+    for host in &mut *hosts {
+        host.links.sort_by_key(|link| {
+            (!wanted.iter().any(|network| network.contains(link.address)), is_shared(link))
+        });
+    }
+    let [first, _, ..] = &*hosts else { return None };
+    let is_common = |network: &Cidr| {
+        network.family() == first.links[0].network.family()
+            && *network != first.links[0].network
+            && hosts
+                .iter()
+                .all(|host| host.links.iter().any(|link| link.network == *network && !is_shared(link)))
+    };
+    first.links.iter().map(|link| link.network).find(is_common)
 }
 
 pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
@@ -86,23 +120,27 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
     let addresses = lines("address").filter_map(|words| {
         let (address, prefix) = words.get(4)?.split_once('/')?;
         let address: IpAddr = address.parse().ok()?;
-        Some((words[2].to_owned(), address, Cidr::enclosing(address, prefix.parse().ok()?)?))
+        Some(Link {
+            interface: words[2].to_owned(),
+            address,
+            network: Cidr::enclosing(address, prefix.parse().ok()?)?,
+        })
     });
     let reached: Option<IpAddr> = word("ssh", 3).and_then(|address| address.parse().ok());
     let default_interface =
         lines("route").find_map(|words| words.into_iter().skip_while(|word| *word != "dev").nth(1));
     // A balancer may hold the virtual address already.
-    let (interface, address, network) = addresses
-        .filter(|(_, address, _)| Some(*address) != vip)
-        .min_by_key(|(interface, address, network)| {
-            let has_vip = vip.is_some_and(|vip| network.contains(vip));
-            (
-                !has_vip,
-                Some(*address) != reached,
-                Some(interface.as_str()) != default_interface,
-                address.is_ipv6(),
-            )
-        })?;
+    let mut links: Vec<_> = addresses.filter(|link| Some(link.address) != vip).collect();
+    links.retain(|link| !CLUSTER_INTERFACES.iter().any(|prefix| link.interface.starts_with(prefix)));
+    links.sort_by_key(|Link { interface, address, network }| {
+        let has_vip = vip.is_some_and(|vip| network.contains(vip));
+        (
+            !has_vip,
+            Some(*address) != reached,
+            Some(interface.as_str()) != default_interface,
+            address.is_ipv6(),
+        )
+    });
     let port = word("ssh", 4).and_then(|port| port.parse().ok()).unwrap_or(22);
     Some(Facts {
         hostname: word("name", 1)?,
@@ -116,9 +154,7 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
         port,
         is_enforcing_selinux: word("selinux", 1).as_deref() == Some("1"),
         os: word("os", 1),
-        interface,
-        address,
-        network,
+        links: Some(links).filter(|links| !links.is_empty())?,
     })
 }
 
@@ -136,16 +172,29 @@ mod tests {
     fn prefers_the_network_of_the_virtual_address_but_not_that_address() {
         let facts = parse(OUTPUT, "10.1.0.100".parse().ok()).unwrap();
         assert_eq!(
-            format!("{} {} {}", facts.interface, facts.address, facts.network),
+            format!("{} {} {}", facts.links[0].interface, facts.links[0].address, facts.links[0].network),
             "bond0 10.1.2.11 10.1.0.0/22"
         );
+    }
+
+    #[test]
+    fn an_address_that_hosts_share_is_passed_over_and_a_choice_is_named() {
+        let choose = |second: &str, wanted: &[Cidr]| {
+            let [mut a, mut b] = [OUTPUT, second].map(|output| parse(output, None).unwrap());
+            let other = choose_links(&mut [&mut a, &mut b], wanted);
+            format!("{} {} {}", a.links[0].address, b.links[0].address, other.iter().count())
+        };
+        assert_eq!(choose(&OUTPUT.replace("10.1.2.11", "10.1.2.12"), &[]), "10.1.2.11 10.1.2.12 0");
+        let second = OUTPUT.replace(".2.11", ".2.12");
+        assert_eq!(choose(&second, &[]), "192.0.2.11 192.0.2.12 1");
+        assert_eq!(choose(&second, &["10.0.0.0/8".parse().unwrap()]), "10.1.2.11 10.1.2.12 1");
     }
 
     #[test]
     fn otherwise_takes_the_address_that_ssh_reached() {
         let facts = parse(OUTPUT, None).unwrap();
         assert_eq!(
-            (facts.interface.as_str(), facts.port, facts.os.as_deref()),
+            (facts.links[0].interface.as_str(), facts.port, facts.os.as_deref()),
             ("eno1", 2222, Some("debian-12"))
         );
     }

@@ -11,7 +11,7 @@ use cli::{Answer, Context, Error, Out, Result};
 use platform::SetupProblem;
 use quoting::yaml_string;
 
-use crate::discover::{self, Facts, RootAccess};
+use crate::discover::{self, Facts, Link, RootAccess};
 use crate::init_pipeline::{self, PipelineArgs};
 
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
@@ -61,6 +61,9 @@ pub(crate) struct InitArgs {
     /// A free address on the balancers' network, for the API
     #[arg(long, value_name = "ADDRESS", requires = "lb")]
     pub(crate) vip: Option<IpAddr>,
+    /// The cluster's networks, if the hosts have several [default: that of --vip, else that on which ssh arrives]
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', requires = "control_plane")]
+    node_cidr: Vec<Cidr>,
     /// User to log in as
     #[arg(long, value_name = "NAME", requires = "control_plane")]
     pub(crate) user: Option<String>,
@@ -141,7 +144,8 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             args.full,
         ),
         Document::Platform => {
-            let hosts = discover_hosts(args)?;
+            let mut hosts = discover_hosts(args)?;
+            choose_network(&mut hosts, args)?;
             let text = render_platform(&args.name, &hosts, args.vip, &login_method(args, &path)?)?;
             warn_of_missing_settings(&hosts, &text);
             with_sections(&text, args.full)
@@ -220,9 +224,7 @@ fn example_hosts() -> Vec<Host> {
             port: 22,
             is_enforcing_selinux: false,
             os,
-            interface,
-            address,
-            network: Cidr::enclosing(address, 24)?,
+            links: vec![Link { interface, address, network: Cidr::enclosing(address, 24)? }],
         };
         Some(Host { name: name.to_owned(), destination: name.to_owned(), roles, facts })
     };
@@ -274,6 +276,32 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
     last_error.map_or(Ok(hosts), Err)
 }
 
+fn choose_network(hosts: &mut [Host], args: &InitArgs) -> Result<()> {
+    let other = discover::choose_links(
+        &mut hosts.iter_mut().map(|host| &mut host.facts).collect::<Vec<_>>(),
+        &args.node_cidr,
+    );
+    if args.node_cidr.is_empty() {
+        if let Some(other) = other.filter(|_| args.vip.is_none()) {
+            let Link { interface, network, .. } = &hosts[0].facts.links[0];
+            cli::warn_with_hint(
+                format!("the cluster gets {network} on {interface}, but the hosts also share {other}"),
+                format!("for that network, run init with --node-cidr {other}"),
+            );
+        }
+        return Ok(());
+    }
+    let is_outside =
+        |host: &&Host| !args.node_cidr.iter().any(|network| network.contains(host.facts.links[0].address));
+    match hosts.iter().filter(is_outside).map(|host| &host.name).collect::<Vec<_>>() {
+        names if names.is_empty() => Ok(()),
+        names => Err(Error::invalid(
+            "reading --node-cidr",
+            format!("no address in it on {}", crate::abridged(&names)),
+        )),
+    }
+}
+
 /// Returns the host of `[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`.
 fn without_user(destination: &str) -> &str {
     let host = destination.trim_start_matches("ssh://").rsplit('@').next().unwrap_or_default();
@@ -292,11 +320,12 @@ fn render_platform(
     vip: Option<IpAddr>,
     login_method: &[String],
 ) -> Result<String> {
-    let mut networks: Vec<_> = hosts.iter().map(|host| host.facts.network).collect();
+    let mut networks: Vec<_> = hosts.iter().map(|host| host.facts.links[0].network).collect();
     networks.sort_by_key(ToString::to_string);
     networks.dedup();
     let is_free = |network: &&str| {
-        network.parse().is_ok_and(|network: Cidr| !networks.iter().any(|used| used.overlaps(&network)))
+        let mut links = hosts.iter().flat_map(|host| &host.facts.links);
+        network.parse().is_ok_and(|network: Cidr| !links.any(|link| link.network.overlaps(&network)))
     };
     let [pods, services] =
         CLUSTER_NETWORKS.iter().find(|pair| pair.iter().all(is_free)).unwrap_or(&CLUSTER_NETWORKS[0]);
@@ -358,7 +387,8 @@ fn login_entries(facts: &Facts) -> Vec<String> {
 }
 
 fn render_host(Host { name, destination, roles, facts }: &Host, defaults: &Facts) -> String {
-    let key = if facts.address.is_ipv4() { "ip" } else { "ip6" };
+    let link = &facts.links[0];
+    let key = if link.address.is_ipv4() { "ip" } else { "ip6" };
     let os = facts.os.as_ref().map(|os| format!(", os: {}", yaml_string(os))).unwrap_or_default();
     let inherited = login_entries(defaults);
     let mut login = login_entries(facts);
@@ -369,7 +399,7 @@ fn render_host(Host { name, destination, roles, facts }: &Host, defaults: &Facts
     login.extend((destination != name).then(|| format!("host: {}", yaml_string(destination))));
     let ssh = if login.is_empty() { String::new() } else { format!(", ssh: {{{}}}", login.join(", ")) };
     let [name, address, interface] =
-        [name, &facts.address.to_string(), &facts.interface].map(|text| yaml_string(text));
+        [name, &link.address.to_string(), &link.interface].map(|text| yaml_string(text));
     format!(
         "  - {{name: {name}, roles: [{}], {key}: {address}, interface: {interface}{os}{ssh}}}\n",
         roles.join(", ")
@@ -402,9 +432,8 @@ mod tests {
     #[test]
     fn cluster_networks_avoid_those_of_the_hosts() {
         let mut hosts = example_hosts().split_off(2);
-        for host in &mut hosts {
-            host.facts.network = "10.0.0.0/8".parse().unwrap();
-        }
+        let (address, network) = ("10.96.0.7".parse().unwrap(), "10.96.0.0/24".parse().unwrap());
+        hosts[3].facts.links.push(Link { interface: "eth1".into(), address, network });
         assert!(render_platform("shop", &hosts, None, &[]).unwrap().contains("pod_cidr: 172.28.0.0/16"));
     }
 
