@@ -1,10 +1,10 @@
 #!/bin/bash
 # cluster-up installs manifests and charts in order, repairs and prunes them, and removes them only on request.
 # Weight: 1.5
-# Needs: root, need_cluster_hosts, need_forge HELM kubernetes-helm
+# Needs: root, need_cluster_hosts, need_forge HELM kubernetes-helm, need_forge HELM3 kubernetes-helm=3.19.0
 . "$(dirname "$0")/../lib.sh"
 uses cluster
-need_forge HELM kubernetes-helm || skip "helm is missing"
+{ need_forge HELM kubernetes-helm && need_forge HELM3 kubernetes-helm=3.19.0; } || skip "helm is missing"
 PATH=$HELM/bin:$PATH
 cluster_lab small
 cd "$WORK"
@@ -45,6 +45,10 @@ spec:
     metadata: {labels: {app: shop}}
     spec: {containers: [{name: shop, image: "$pause"}]}
 END
+mkdir chart/crds launcher
+for kind in Topic Pool; do sed "/^---/Q; s/Queue/$kind/; s/queues/${kind,}s/" operator.yaml >chart/crds/$kind.yaml; done
+printf '#!/bin/sh\nexec "%s" "$@"\n' "$HELM3/bin/helm" >launcher/helm && chmod +x launcher/helm
+up_with_helm_3() { PATH=$WORK/launcher:$PATH up; }
 operator="{name: operator, namespace: operators, manifest: operator.yaml}"
 shop() { echo "{name: shop, namespace: shop, chart: chart, version: '${2:-1.2.3}', values: {replicas: $1}}"; }
 
@@ -57,8 +61,9 @@ assert_changes '["create add-on operator", "create add-on shop"]'
 [ -z "$(kubectl get namespace operators shop --ignore-not-found)" ] || fail "something was installed"
 proved "wrong checksums and versions are all named, and a plan installs nothing"
 
-expect 0 up
+expect 0 up_with_helm_3
 assert_changes '["create add-on operator", "create add-on shop"]'
+kubectl get crd {topics,pools}.example.org || fail "Helm 3 has lost a definition"
 ready() { kubectl -n shop get deployment shop -o 'jsonpath={.status.readyReplicas}'; }
 [ "$(ready)" = 2 ] || fail "the run did not wait for the pods"
 expect 0 up
@@ -71,7 +76,10 @@ expect 1 up --plan
 assert_records 'any(.path == "add-on shop" and (.diff | contains("+  replicas: 2")))'
 expect 0 up
 { [ "$(ready)" = 2 ] && kubectl get configmap elsewhere; } || fail "the edits are not repaired"
-proved "edits by hand are planned and repaired"
+kubectl delete crd pools.example.org
+expect 0 up_with_helm_3
+kubectl get crd pools.example.org || fail "a missing definition stays missing"
+proved "edits by hand are planned and repaired, by Helm 4 after Helm 3 behind a launcher, and the reverse"
 
 sed -i '1,/^---/d; /name: elsewhere/d' operator.yaml
 addons "$operator, $(shop 1)"

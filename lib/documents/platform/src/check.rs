@@ -9,6 +9,7 @@ mod listeners;
 pub(crate) mod networks;
 mod services;
 mod versions;
+pub(crate) mod warnings;
 
 use std::fmt::Display;
 

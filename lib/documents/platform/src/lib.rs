@@ -72,6 +72,14 @@ pub fn setup_problems(text: &str) -> Vec<SetupProblem> {
     }
 }
 
+/// Returns what can be set up, but will not work; nothing if [`parse`] refuses the document.
+pub fn warnings(text: &str) -> Vec<Problem> {
+    match (parse(text), yaml::parse(text)) {
+        (Ok(platform), Ok(tree)) => check::warnings::find(&platform, &tree),
+        _ => Vec::new(),
+    }
+}
+
 fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = yaml::Problems::default();

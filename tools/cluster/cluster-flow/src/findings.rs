@@ -81,6 +81,13 @@ impl Run {
         self.findings.missing.push(self.finding(host, check, why, fix));
     }
 
+    /// Prints a finding that neither stops the run nor changes its status.
+    pub(crate) fn warn(&mut self, host: &str, check: &str, why: impl Display, fix: impl Display) {
+        let mut finding = self.finding(host, check, why, fix);
+        (finding.status, finding.severity) = (Status::Warn, Severity::Medium);
+        self.report.records(&[finding]);
+    }
+
     /// Names a command, file or secret that the operator's machine lacks. The preflight continues.
     pub(crate) fn add_local_problem(&mut self, message: impl Display) {
         self.report.message(message);

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, Command, FromArgMatches};
 use cli::{Error, Format};
 
@@ -69,7 +70,12 @@ impl Options {
             let takes_value = !arg.is_positional() && arg.get_action().takes_values();
             arg.allow_hyphen_values(takes_value)
         });
-        let matches = command.try_get_matches_from_mut(words).map_err(invalid)?;
+        let matches = command.try_get_matches_from_mut(words).map_err(|error| {
+            let unknown =
+                error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
+            let hint = unknown.and_then(|option| cli::option_hint(&command, &command, &option.to_string()));
+            hint.into_iter().fold(invalid(error), Error::hint)
+        })?;
         // An unset shell variable must not select all hosts or parts.
         for arg in command.get_opts() {
             if matches.get_raw(arg.get_id().as_str()).into_iter().flatten().any(std::ffi::OsStr::is_empty) {
@@ -128,7 +134,6 @@ pub(crate) fn usage_error(flow: &str, reason: impl Display) -> Error {
 }
 
 fn parser_error(flow: &str, error: &clap::Error) -> Error {
-    use clap::error::{ContextKind, ErrorKind};
     let reason = if let (ErrorKind::UnknownArgument, Some(word)) =
         (error.kind(), error.get(ContextKind::InvalidArg))
     {

@@ -189,10 +189,14 @@ fn read_with_paths(file: &Input) -> cli::Result<Platform> {
     Ok(platform)
 }
 
-/// Reports the document's errors, and warns of what would stop a part of cluster-up.
+/// Reports the document's errors, and warns of what would stop a part of cluster-up or fail later.
 fn validate(file: &Input) -> cli::Result {
-    let problems =
-        file.parse_document(|text| platform::parse(text).map(|_| platform::setup_problems(text)))?;
+    let (problems, warnings) = file.parse_document(|text| {
+        platform::parse(text).map(|_| (platform::setup_problems(text), platform::warnings(text)))
+    })?;
+    for warning in warnings {
+        cli::warn(warning.to_string());
+    }
     for found in problems {
         cli::warn(format!("cluster-up would refuse its part {}: {}", found.part, found.problem));
     }

@@ -238,8 +238,15 @@ impl Forecast<'_> {
                 id.path().is_none()
                     || self.by_workload[&id].iter().any(|other| !budget.covers(&other.metadata))
             });
-        let finding =
-            STRICT_BUDGET.finding(&names[0], fail_if(is_ready(pod) && !is_operated && !policy.force));
+        // Strimzi and ECK never allow more than they do now. Only a budget of none hands evictions to the operator.
+        let is_final = max_disruptions > 0
+            && budget
+                .metadata
+                .owner_references
+                .iter()
+                .any(|owner| ["Kafka", "Elasticsearch"].contains(&owner.kind.as_str()));
+        let finding = STRICT_BUDGET
+            .finding(&names[0], fail_if(is_ready(pod) && (is_final || !is_operated) && !policy.force));
         let current = format!("allows {max_disruptions} evictions of {target}");
         Some(finding.with_current(current).with_expected(format!("at least {}", pinned_count.max(1))))
     }

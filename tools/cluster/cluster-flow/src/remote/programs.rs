@@ -134,9 +134,21 @@ impl Run {
         }
         let (hosts, names) = self.host_dirs.programs.lacking(&self.available(hosts), location, names);
         let target = if location == Location::Temporary { self.temporary_dir() } else { self.install_dir() };
-        self.copy(&hosts, &self.require_programs(&names)?, &format!("{target}/"))?;
+        if names == ["helm"]
+            && let Some(program) = self.helm_behind_launcher()?
+        {
+            self.copy(&hosts, &[program], &format!("{target}/helm"))?;
+        } else {
+            self.copy(&hosts, &self.require_programs(&names)?, &format!("{target}/"))?;
+        }
         self.host_dirs.programs.add(&hosts, location, &names);
         Ok(())
+    }
+
+    /// From snap or a version manager, `helm` only starts the real program, which tells its own path.
+    fn helm_behind_launcher(&self) -> Outcome<Option<String>> {
+        let path = self.local_silently(&["helm", "env", "HELM_BIN"], None)?.text;
+        Ok(Some(path.trim().to_owned()).filter(|path| path.starts_with('/')))
     }
 
     /// Links the installed commands into the run's directory on each host where all equal the local ones. That saves

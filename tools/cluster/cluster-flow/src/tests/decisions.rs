@@ -367,3 +367,20 @@ fn text_shares_changes_and_a_stopped_plan_claims_none() {
         assert_eq!(renderer.total(1, is_complete).unwrap(), expected);
     }
 }
+
+#[test]
+fn unfit_machines_are_named_before_any_change() {
+    let with_facts = |facts: &[(&str, &str)]| {
+        facts.iter().fold(Lab::bare(), |lab, (host, text)| {
+            lab.respond_with(&format!("{host}: sh -c PATH"), Response::text(*text))
+        })
+    };
+    let small = "cores 1\nMemTotal:   1000000 kB";
+    let lab = with_facts(&[("cp2", small), ("w1", small)]);
+    assert_eq!(lab.up(""), "1, cp2 cores, cp2 memory");
+    assert_eq!(lab.up("-- --ignore-preflight-errors=Swap,numcpu"), "1, cp2 memory");
+    assert_eq!(lab.ran(" apply"), "");
+    let lab =
+        with_facts(&[("w1", "machine-id 7\nflags\t\t: sse2 pni cx16"), ("w2", "machine-id 7\nfree 900000")]);
+    assert_eq!(lab.up(""), "0, w1 processor, w2 disk, w2 machine-id");
+}

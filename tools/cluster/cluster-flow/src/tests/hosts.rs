@@ -187,7 +187,9 @@ impl Cluster {
                 | "cert-expiry" | "spread-dns" | "manifest" | "addon" | "kubectl" | "systemctl"
                 | "node-replace" | "reset",
                 ..,
-            ] => Response::default(),
+            ]
+            | ["sh", "-c", _]
+            | ["env", _, "version"] => Response::default(),
             words => panic!("no simulation of {words:?}"),
         }
     }

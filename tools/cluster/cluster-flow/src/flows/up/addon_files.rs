@@ -7,12 +7,15 @@ use std::rc::Rc;
 use platform::Addon;
 use serde_json::Value;
 
+use super::Up;
 use super::catalog::Renderer;
 use super::sections::read_login_files;
 use super::sources::{Download, cluster_download};
 use crate::hosts::Hosts;
+use crate::local::check_writable;
+use crate::options::option;
 use crate::part::Commands;
-use crate::remote::{HostFile, Remote};
+use crate::remote::{Arg, HostFile, Remote};
 use crate::run::{Outcome, Run, Verb};
 
 /// An add-on that is ready to be installed or removed.
@@ -39,11 +42,21 @@ pub(super) fn commands(addons: &[Addon]) -> Commands {
 }
 
 /// Fetches the add-ons and reads their secrets. Each that fails is a local problem.
-pub(super) fn stage(run: &mut Run, addons: &[Addon]) -> Outcome<Vec<StagedAddon>> {
+pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<StagedAddon>> {
+    if !up.has_local_commands {
+        return Ok(Vec::new());
+    }
+    if up.comparison.is_some() && addons.iter().any(|addon| addon.chart.is_some() && !addon.remove) {
+        check_helm(run)?;
+    }
     let mut downloads = Vec::new();
     if addons.iter().any(|addon| !addon.remove && is_remote(addon)) {
-        let (status, files) =
-            cluster_download(run, "addons", &[format!("--out={}", run.work.path("addon-downloads"))])?;
+        let is_writable = check_writable(&Path::new(&run.document.path).with_extension("lock")).is_ok();
+        if !is_writable {
+            run.report.message("the document's directory is read-only, so new add-ons are not pinned; run cluster-download on it");
+        }
+        let out = option("out", (run.is_plan() || !is_writable).then(|| run.work.path("addon-downloads")));
+        let (status, files) = cluster_download(run, "addons", &out)?;
         // A wrong checksum is an error of the document.
         run.findings.add_local_status(if status == 1 { 2 } else { status });
         downloads = files;
@@ -58,6 +71,19 @@ pub(super) fn stage(run: &mut Run, addons: &[Addon]) -> Outcome<Vec<StagedAddon>
         })
     };
     addons.iter().map(stage_one).collect()
+}
+
+/// The seed installs charts with a copy of the operator's helm.
+fn check_helm(run: &mut Run) -> Outcome {
+    for (name, seed) in run.seed().selected().one_by_one() {
+        run.lend_programs(&seed, &["helm"])?;
+        let version = Remote::system("env").arg(Arg::InRunDir("bin/helm")).arg("version");
+        if let Err(reason) = run.result_of(&seed, &version)?.into_output() {
+            let fix = "put Helm's own program for this host's architecture first in your PATH";
+            run.add_missing(name, "helm", format!("your helm does not run here: {reason}"), fix);
+        }
+    }
+    Ok(())
 }
 
 fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) -> Outcome<Vec<HostFile>> {

@@ -50,8 +50,10 @@ impl Renderer<'_> {
                 let (repository, tag) = image.rsplit_once(':').unwrap_or_default();
                 json!({"storageClass": {"defaultClass": true}, "helperImage": {"repository": repository, "tag": tag}})
             }
-            // Layer 2 needs no routing daemon.
-            "metallb" => json!({"speaker": {"frr": {"enabled": false}, "resources": reserved("100m")}}),
+            "metallb" => self.metallb(),
+            "strimzi" if self.platform.network.dns_domain != "cluster.local" => {
+                json!({"kubernetesServiceDnsDomain": self.platform.network.dns_domain})
+            }
             _ => json!({}),
         };
         merge(&mut values, json!(self.addon.values));
@@ -141,6 +143,16 @@ impl Renderer<'_> {
             );
         }
         Ok(values)
+    }
+
+    fn metallb(&self) -> Value {
+        // Layer 2 needs no routing daemon.
+        let mut speaker = json!({"frr": {"enabled": false}, "resources": reserved("100m")});
+        // kubeadm labels every control plane as excluded from load balancers.
+        if self.platform.control_planes().any(|host| host.has_role(Role::Worker)) {
+            speaker["ignoreExcludeLB"] = true.into();
+        }
+        json!({"speaker": speaker})
     }
 
     fn address_pool(&self) -> Vec<Value> {

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use serde_json::Value;
+
 use super::Up;
 use super::parts::{Packages, Runtime};
 use crate::remote::{Arg, HostFile, Remote};
@@ -37,13 +39,29 @@ impl Kubeadm {
         &self.extra
     }
 
+    fn documents(&self, run: &Run) -> Vec<Value> {
+        let texts = self.extra.iter().filter_map(|file| fs::read_to_string(run.local_path(file)).ok());
+        texts
+            .flat_map(|text| yaml::parse_all(&text).unwrap_or_default())
+            .map(|document| document.value.to_json())
+            .collect()
+    }
+
     /// Whether an extra document names the cluster's endpoint.
     pub(super) fn has_endpoint(&self, run: &Run) -> bool {
-        self.extra.iter().any(|file| {
-            let documents = yaml::parse_all(&fs::read_to_string(run.local_path(file)).unwrap_or_default())
-                .unwrap_or_default();
-            documents.iter().any(|document| document.value.to_json()["controlPlaneEndpoint"].is_string())
-        })
+        self.documents(run).iter().any(|document| document["controlPlaneEndpoint"].is_string())
+    }
+
+    /// Whether kubeadm is told to pass over this check of its preflight.
+    pub(super) fn ignores(&self, run: &Run, check: &str) -> bool {
+        let documents = self.documents(run);
+        let lists = documents
+            .iter()
+            .filter_map(|document| document["nodeRegistration"]["ignorePreflightErrors"].as_array());
+        let words = self.passed_on.iter().flat_map(|word| word.split(['=', ',']));
+        words
+            .chain(lists.flatten().filter_map(Value::as_str))
+            .any(|name| name.eq_ignore_ascii_case(check) || name == "all")
     }
 
     /// Returns the arguments that give a command its host and documents.

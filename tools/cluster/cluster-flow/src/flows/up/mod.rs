@@ -9,9 +9,11 @@ mod catalog;
 mod comparison;
 mod failover;
 mod kubeadm;
+mod machines;
 mod parts;
 mod prerequisites;
 mod sections;
+mod servers;
 mod sources;
 
 use self::calico::Calico;
@@ -112,6 +114,7 @@ impl Up {
         run.log_in_and_lock()?;
         self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
         if self.is_runnable {
+            machines::check(run, self)?;
             sources::check_and_complete(run, self)?;
             self.comparison = Comparison::make(run, self)?;
         }

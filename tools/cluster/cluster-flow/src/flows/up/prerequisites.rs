@@ -13,8 +13,11 @@ use crate::part::{Commands, ListedPart, Parts};
 use crate::remote::Remote;
 use crate::run::{Outcome, Run};
 
-/// Refuses a document on which a selected part would fail.
-pub(super) fn check_document(run: &Run, selection: &Selection, kubeadm: &Kubeadm) -> cli::Result<()> {
+/// Refuses a document on which a selected part would fail, and warns of settings that fail later.
+pub(super) fn check_document(run: &mut Run, selection: &Selection, kubeadm: &Kubeadm) -> cli::Result<()> {
+    for warning in platform::warnings(&run.document.text) {
+        run.report.message(format!("{}: {warning}", run.document.path));
+    }
     let mut problems = platform::setup_problems(&run.document.text);
     problems.retain(|found| {
         selection.has_name(found.part)

@@ -9,7 +9,16 @@ use crate::part::{Commands, Part};
 use crate::remote::Remote;
 use crate::run::{Outcome, Run, Verb};
 
-pub(super) struct Addons;
+pub(in crate::flows::up) struct Addons;
+
+impl Addons {
+    /// Returns the add-ons that the part `network` does not install.
+    pub(in crate::flows::up) fn list(run: &Run, up: &Up) -> Vec<platform::Addon> {
+        let mut addons = run.platform().resolved_addons();
+        addons.retain(|addon| !(up.selects(&Network) && network::is_plugin(run, addon)));
+        addons
+    }
+}
 
 impl Part<Up> for Addons {
     type Checked = Vec<StagedAddon>;
@@ -31,9 +40,7 @@ impl Part<Up> for Addons {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<StagedAddon>> {
-        let mut addons = run.platform().resolved_addons();
-        addons.retain(|addon| !(up.selects(&Network) && network::is_plugin(run, addon)));
-        if up.has_local_commands { addon_files::stage(run, &addons) } else { Ok(Vec::new()) }
+        addon_files::stage(run, up, &Self::list(run, up))
     }
 
     fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {

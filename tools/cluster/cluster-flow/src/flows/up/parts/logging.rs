@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::flows::up::addon_files::StagedAddon;
-use crate::flows::up::{Up, catalog, sections};
+use crate::flows::up::{Up, catalog, sections, servers};
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
 use crate::remote::{HostFile, Remote};
@@ -59,7 +59,7 @@ impl Part<Up> for Logging {
 
     fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Shippers> {
         let (mut secrets, mut manifest) = (Vec::new(), None);
-        if run.platform().logging.is_some() {
+        if let Some(settings) = run.platform().logging.clone() {
             sections::check_login(run, "elasticsearch");
             if run.platform().endpoints.kibana.is_some() {
                 sections::check_login(run, "kibana");
@@ -67,8 +67,16 @@ impl Part<Up> for Logging {
             if up.has_local_commands {
                 secrets = sections::stage_agent_files(run, SECTION)?;
             }
-            if run.platform().shipper_image().is_some() && !run.findings.has_local_failure() {
-                manifest = Some(render_daemon_set(run)?);
+            if !run.findings.has_local_failure() {
+                if let Some(image) = &settings.image {
+                    manifest = Some(render_daemon_set(run)?);
+                    servers::look_up_image(run, "logging.image", image)?;
+                }
+                for (server, tool, args) in server_documents(run, &settings)? {
+                    let plan: Vec<_> =
+                        [tool, "plan"].into_iter().chain(args.iter().map(String::as_str)).collect();
+                    servers::try_plan(run, up, server, &plan)?;
+                }
             }
         }
         Ok(Shippers {
@@ -111,7 +119,9 @@ fn converge(
         daemon_set.converge(run, &seed, verb)?;
     }
     if let Some(settings) = run.platform().logging.clone() {
-        set_up_servers(run, &settings, verb)?;
+        for (server, tool, args) in server_documents(run, &settings)? {
+            sections::on_server(run, server, tool, verb, &args)?;
+        }
         if verb == Verb::Apply {
             run.provide_commands(hosts, SHIPPER_COMMANDS)?;
             run.provide_commands(&hosts.nodes(), POD_SHIPPER_COMMANDS)?;
@@ -122,17 +132,22 @@ fn converge(
     if daemon_set.is_removed() { Ok(()) } else { daemon_set.converge(run, &seed, verb) }
 }
 
-fn set_up_servers(run: &mut Run, settings: &platform::Logging, verb: Verb) -> Outcome {
+/// Returns each server, with the command that sets it up and its arguments.
+fn server_documents(
+    run: &Run,
+    settings: &platform::Logging,
+) -> Outcome<Vec<(&'static str, &'static str, Vec<String>)>> {
     let streams = run.work.write("streams.json", streams(run.platform(), settings).to_string())?;
-    sections::on_server(run, "elasticsearch", "es-setup", verb, &["--kind", &settings.kind, &streams])?;
+    let mut documents =
+        vec![("elasticsearch", "es-setup", vec![format!("--kind={}", settings.kind), streams])];
     if run.platform().endpoints.kibana.is_some() {
         let dashboards = match &settings.dashboards {
             Some(path) => run.document.resolve(path),
             None => run.work.write("logs-dashboards.yaml", DASHBOARDS)?,
         };
-        sections::on_server(run, "kibana", "kibana-objects", verb, &[dashboards])?;
+        documents.push(("kibana", "kibana-objects", vec![dashboards]));
     }
-    Ok(())
+    Ok(documents)
 }
 
 /// Returns the document of es-setup(1).

@@ -26,9 +26,9 @@ mod verify;
 use cli::Error;
 
 pub(super) use self::{
-    balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init, join::Join, kubeconfig::Kubeconfig,
-    monitoring::Monitoring, network::Network, packages::Packages, reconfigure::Reconfigure,
-    repositories::Repositories, runtime::Runtime, upgrade::Upgrade, verify::Verify,
+    addons::Addons, balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init, join::Join,
+    kubeconfig::Kubeconfig, monitoring::Monitoring, network::Network, packages::Packages,
+    reconfigure::Reconfigure, repositories::Repositories, runtime::Runtime, upgrade::Upgrade, verify::Verify,
 };
 use super::Up;
 use crate::part::{ListedPart, Parts};

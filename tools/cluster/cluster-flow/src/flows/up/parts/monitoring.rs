@@ -2,7 +2,7 @@
 
 use platform::Login;
 
-use crate::flows::up::{Up, sections};
+use crate::flows::up::{Up, sections, servers};
 use crate::hosts::Hosts;
 use crate::local::words;
 use crate::part::{Commands, Part};
@@ -60,6 +60,9 @@ impl Part<Up> for Monitoring {
                 token: notify.webhook,
                 ..Login::default()
             }));
+        }
+        if !run.findings.has_local_failure() {
+            servers::try_plan(run, up, "zabbix", &["zbx-sync", "notify", "plan"])?;
         }
         if up.has_local_commands { sections::stage_agent_files(run, SECTION) } else { Ok(Vec::new()) }
     }

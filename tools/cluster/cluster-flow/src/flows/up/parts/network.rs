@@ -39,7 +39,7 @@ impl Part<Up> for Network {
         if addons.is_empty() && up.sources.calico.path().is_none() {
             check_without_manifest(run, up);
         }
-        if up.has_local_commands { addon_files::stage(run, &addons) } else { Ok(Vec::new()) }
+        addon_files::stage(run, up, &addons)
     }
 
     fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {

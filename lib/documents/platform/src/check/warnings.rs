@@ -1,0 +1,131 @@
+//! Finds the settings of a valid document that fail later: at a drain, a failover or the run of a job.
+
+use yaml::{Node, Problem, Problems};
+
+use super::Validator;
+use crate::catalog::Source;
+use crate::{Platform, Role};
+
+pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
+    let problems = Problems::default();
+    let validator = Validator { platform, tree, problems: &problems };
+    validator.check_servers_fit();
+    validator.check_balancers_share_a_segment();
+    validator.check_tag_rules();
+    problems.into_sorted()
+}
+
+impl Validator<'_> {
+    /// The operators of Kafka and Elasticsearch let one server be away at a time, and a local volume cannot move.
+    fn check_servers_fit(&self) {
+        let (addons, workers) = (&self.platform.addons, self.platform.with_role(Role::Worker).count());
+        let has_local_path = self.platform.built_in_addon("local-path").is_some();
+        for (index, addon) in addons.iter().enumerate() {
+            if !addon.catalog_entry().is_some_and(|entry| matches!(entry.source, Source::Operator(_))) {
+                continue;
+            }
+            let (path, name, replicas) = (format!("addons[{index}]"), &addon.name, addon.replicas());
+            let class = addon.values.get("storage_class");
+            if usize::from(replicas) > workers {
+                let is_local = class.map_or(has_local_path, |class| class == "local-path");
+                let effect = if is_local {
+                    "can never be drained, which stops every upgrade and reboot"
+                } else {
+                    "takes them all down when it fails"
+                };
+                self.report_with_hint(
+                    &path,
+                    format!("{name} has more replicas ({replicas}) than there are workers ({workers}); a worker with several {effect}"),
+                    "add workers, or lower values.replicas before the volumes exist",
+                );
+            }
+            let may_bring_storage =
+                addons[..index].iter().any(|other| other.catalog_entry().is_none() && !other.remove);
+            if class.is_none() && !has_local_path && !may_bring_storage {
+                self.report_with_hint(
+                    &path,
+                    format!("{name} needs volumes, and no add-on brings a storage class"),
+                    "list {name: local-path} before it, or name your class in values.storage_class",
+                );
+            }
+        }
+    }
+
+    fn check_balancers_share_a_segment(&self) {
+        let network = &self.platform.network;
+        for (index, host) in
+            self.platform.hosts.iter().enumerate().filter(|(_, host)| host.has_role(Role::Lb))
+        {
+            for vip in &network.vips {
+                let mut segments = network.node_cidrs.iter().filter(|cidr| cidr.contains(*vip));
+                if !segments.any(|cidr| host.addresses().any(|address| cidr.contains(address))) {
+                    self.report_with_hint(
+                        format!("hosts[{index}]"),
+                        format!("{} is on another network than {vip}, so clients may not reach that address on it", host.name),
+                        "put all balancers on one segment, or name your own balancer in network.api_endpoint",
+                    );
+                }
+            }
+        }
+    }
+
+    /// Uses the parsers of tag-watch.
+    fn check_tag_rules(&self) {
+        for (index, image) in
+            self.platform.image_updates.iter().flat_map(|updates| &updates.images).enumerate()
+        {
+            let path = format!("image_updates.images[{index}]");
+            if image.allow.as_ref().is_some_and(|allow| regex_syntax::parse(allow).is_err()) {
+                let message = "not a regular expression, so this image is never updated";
+                self.report_with_hint(format!("{path}.allow"), message, "write .* for any text");
+            }
+            if let Some(Err(error)) =
+                image.constraint.as_ref().map(|text| text.parse::<version::Constraint>())
+            {
+                self.report(format!("{path}.constraint"), format!("{error}, so this image is never updated"));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::{EXAMPLE, example_with};
+
+    fn warnings(document: &str) -> String {
+        crate::parse(document).unwrap();
+        crate::warnings(document)
+            .iter()
+            .map(|problem| format!("{}: {}\n", problem.path, problem.message))
+            .collect()
+    }
+
+    #[test]
+    fn servers_need_a_worker_each_and_a_storage_class() {
+        let of = |addons: &str| warnings(&format!("{EXAMPLE}addons: [{addons}]"));
+        assert!(of("{name: local-path}, {name: kafka}").contains("never be drained"));
+        assert!(of("{name: kafka, values: {storage_class: ceph}}").contains("when it fails"));
+        assert!(of("{name: kafka, values: {replicas: 1}}").contains("storage class"));
+        assert_eq!(of("{name: ceph, manifest: c.yaml}, {name: kafka, values: {replicas: 2}}"), "");
+    }
+
+    #[test]
+    fn names_the_balancer_on_another_segment() {
+        let document = example_with("10.77.0.0/24", "10.77.0.0/24, 10.79.0.0/24");
+        assert_eq!(warnings(&document), "");
+        assert!(warnings(&document.replace("10.77.0.12", "10.79.0.12")).starts_with("hosts[1]: lb2"));
+    }
+
+    #[test]
+    fn names_the_rules_that_the_updater_would_refuse() {
+        let of = |rule: &str| {
+            warnings(&format!(
+                "{EXAMPLE}  charts: https://git.lan/c\nimage_updates: {{image: ci:1, images: [{{name: r.lan/a, file: v, {rule}}}]}}"
+            ))
+        };
+        assert!(
+            of("allow: 'v(1'").contains("[0].allow") && of("constraint: newest").contains("[0].constraint")
+        );
+        assert_eq!(of("allow: '^v\\d', constraint: '>=1 <3'"), "");
+    }
+}

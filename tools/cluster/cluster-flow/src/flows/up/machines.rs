@@ -1,0 +1,156 @@
+//! Checks that the machines which are to join can be nodes: their processor, size, identity and networks.
+
+use std::collections::BTreeMap;
+
+use platform::Role;
+use serde_json::Value;
+
+use super::Up;
+use super::parts::{Init, Join};
+use super::sources::minor;
+use crate::hosts::Host;
+use crate::remote::Remote;
+use crate::run::{Outcome, Run};
+
+/// Prints a line `NAME VALUE` for each fact. Containers show the product UUID of their host.
+const SURVEY: &str = r#"PATH=$PATH:/usr/sbin:/sbin
+grep -m 1 ^flags /proc/cpuinfo; grep ^MemTotal /proc/meminfo; echo "cores $(nproc)"
+echo "free $(df -k --output=avail /var/lib /var/lib/containerd | tail -n 1)"
+echo "machine-id $(cat /etc/machine-id)"
+[ -e /run/systemd/container ] || echo "product-uuid $(cat /sys/class/dmi/id/product_uuid)"
+echo "routes4 $(ip -json route)"; echo "routes6 $(ip -json -6 route)""#;
+/// The flags of /proc/cpuinfo that make up x86-64-v2.
+const V2_FLAGS: [&str; 7] = ["cx16", "lahf_lm", "pni", "popcnt", "sse4_1", "sse4_2", "ssse3"];
+/// From this minor version, Calico is known to need x86-64-v2 (projectcalico/calico#11352).
+const CALICO_NEEDS_V2: u64 = 32;
+/// The limits of kubeadm's preflight for a control plane.
+const MIN_CORES: u64 = 2;
+const MIN_MEMORY_MIB: u64 = 1700;
+/// Room for the packages, and for the images of Kubernetes and a pod network.
+const MIN_FREE_MIB: u64 = 5 << 10;
+const IDENTITIES: [(&str, &str); 2] = [
+    (
+        "machine-id",
+        "delete /etc/machine-id and /var/lib/dbus/machine-id, run `systemd-machine-id-setup`, and reboot",
+    ),
+    ("product-uuid", "give the virtual machine a new SMBIOS UUID"),
+];
+
+/// The output of [`SURVEY`].
+struct Facts(String);
+
+impl Facts {
+    fn get(&self, name: &str) -> Option<&str> {
+        let value = self.0.lines().find_map(|line| line.strip_prefix(name))?.trim_matches([' ', '\t', ':']);
+        (!value.is_empty()).then_some(value)
+    }
+
+    fn number(&self, name: &str) -> Option<u64> {
+        self.get(name)?.split(' ').next()?.parse().ok()
+    }
+}
+
+pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
+    let new_nodes = run.selected().new_nodes();
+    if new_nodes.is_empty() || !(up.selects(&Init) || up.selects(&Join)) {
+        return Ok(());
+    }
+    let results = run.fan_out(&run.hosts().nodes(), &Remote::system("sh").args(["-c", SURVEY]))?.results()?;
+    let machines: BTreeMap<_, _> = results
+        .into_iter()
+        .filter_map(|result| Some((result.host.clone(), Facts(result.into_output().ok()?))))
+        .collect();
+    for host in new_nodes.iter() {
+        let Some(facts) = machines.get(host.name()) else {
+            run.report.message(format!("{}: its hardware and networks are not checked", host.name()));
+            continue;
+        };
+        check_processor(run, host, facts);
+        check_size(run, up, host, facts);
+        check_routes(run, host, facts)?;
+    }
+    for (identity, fix) in IDENTITIES {
+        let mut owners = BTreeMap::new();
+        for (name, facts) in &machines {
+            if let Some(twin) = facts.get(identity).and_then(|value| owners.insert(value, name)) {
+                run.warn(
+                    name,
+                    identity,
+                    format!("it has the {identity} of {twin}, but each node needs its own"),
+                    fix,
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_processor(run: &mut Run, host: &Host, facts: &Facts) {
+    // Other architectures have no such line.
+    let Some(flags) = facts.get("flags") else { return };
+    if V2_FLAGS.iter().all(|wanted| flags.split(' ').any(|flag| flag == *wanted)) {
+        return;
+    }
+    let fix = "give a virtual machine the processor type x86-64-v2-AES or host";
+    if run.platform().cluster.cni.as_ref().is_some_and(|cni| minor(&cni.calico) >= CALICO_NEEDS_V2) {
+        run.add_missing(
+            host.name(),
+            "processor",
+            "its processor lacks x86-64-v2, without which Calico does not start",
+            fix,
+        );
+    } else {
+        run.warn(host.name(), "processor", "its processor lacks x86-64-v2, which many images need", fix);
+    }
+}
+
+fn check_size(run: &mut Run, up: &Up, host: &Host, facts: &Facts) {
+    let mebibytes = |name| facts.number(name).map(|kibibytes| kibibytes >> 10);
+    let limits = [
+        ("cores", facts.number("cores"), MIN_CORES, "cores", "NumCPU"),
+        ("memory", mebibytes("MemTotal"), MIN_MEMORY_MIB, "MiB of memory", "Mem"),
+    ];
+    for (check, found, needed, unit, kubeadm_check) in limits {
+        if let Some(found) = found.filter(|found| *found < needed)
+            && host.has_role(Role::ControlPlane)
+            && !up.kubeadm.ignores(run, kubeadm_check)
+        {
+            let why = format!("a control plane needs {needed} {unit}, and it has {found}");
+            let fix = format!(
+                "enlarge it, or add --ignore-preflight-errors={kubeadm_check} to cluster.kubeadm.args"
+            );
+            run.add_missing(host.name(), check, why, fix);
+        }
+    }
+    if let Some(free) = mebibytes("free").filter(|free| *free < MIN_FREE_MIB) {
+        let why = format!("only {free} MiB are free for images, so the kubelet may evict pods");
+        run.warn(host.name(), "disk", why, "enlarge the file system of /var/lib/containerd");
+    }
+}
+
+/// Names the host's routes into the networks of pods and services. Those through a node belong to the pod network.
+fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
+    let lists = ["routes4", "routes6"].map(|name| serde_json::from_str::<Vec<Value>>(facts.get(name)?).ok());
+    let is_through_node = |route: &Value| {
+        let gateway = route["gateway"].as_str().and_then(|address| address.parse().ok());
+        run.platform()
+            .hosts
+            .iter()
+            .flat_map(platform::Host::addresses)
+            .any(|address| Some(address) == gateway)
+    };
+    let routes: Vec<_> =
+        lists.into_iter().flatten().flatten().filter(|route| !is_through_node(route)).collect();
+    if routes.is_empty() {
+        return Ok(());
+    }
+    let file = run.work.write("routes.json", Value::from(routes).to_string())?;
+    let command = ["net-plan", "check", "--routes", &file, &run.work.snapshot()];
+    let findings = run.local_silently(&command, None)?.findings()?;
+    for finding in findings.iter().filter(|finding| finding.check == "route") {
+        let fix =
+            format!("choose another {} before the cluster exists; it cannot change later", finding.target);
+        run.warn(host.name(), "route", &finding.why, fix);
+    }
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! Tries the logins of the document, and looks up its images, before any host changes.
+
+use std::net::IpAddr;
+
+use platform::Login;
+use serde_json::Value;
+
+use super::Up;
+use super::parts::Addons;
+use crate::local::words;
+use crate::options::option;
+use crate::run::{Outcome, Run};
+
+/// Runs a plan on a server. A refusal stops the run, unless an add-on of this run may bring or change that server.
+pub(super) fn try_plan(run: &mut Run, up: &Up, server: &str, plan: &[&str]) -> Outcome {
+    let reply = run.local_silently(&[plan, &["--platform", &run.work.snapshot()]].concat(), None)?;
+    let may_bring_server = |addon: &platform::Addon| {
+        !addon.remove && (!addon.is_built_in || (addon.name == "elastic" && server != "zabbix"))
+    };
+    let reason = reply.messages.lines().find(|line| !line.starts_with("hint")).unwrap_or_default();
+    if reply.status == 2 && !(up.selects(&Addons) && Addons::list(run, up).iter().any(may_bring_server)) {
+        run.report.messages(&reply.messages);
+        run.add_local_problem(format!(
+            "refused before any change: check endpoints.{server} and logins.{server}"
+        ));
+    } else if reply.status > 1 && !run.is_plan() {
+        run.report.message(format!(
+            "the run will end early unless {server} works by the time it is needed: {reason}"
+        ));
+    }
+    Ok(())
+}
+
+/// Warns if the registry lacks the image of a key. The nodes may still have it from elsewhere.
+pub(super) fn look_up_image(run: &mut Run, key: &str, image: &str) -> Outcome {
+    let registry = image.split('/').next().unwrap_or_default();
+    let registries = &run.platform().endpoints.registries;
+    let login =
+        run.platform().logins.get("registry").filter(|_| registries.iter().any(|known| known == registry));
+    let login = login.cloned().unwrap_or_default();
+    // Among several registries, the owner of the password is unknown.
+    let credentials = login.user.as_ref().zip(login.secret()).filter(|_| registries.len() == 1);
+    // Like containerd, expect no TLS on loopback.
+    let is_loopback = |(host, _): (&str, u16)| {
+        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    };
+    let command = [
+        words(&["tag-watch", "--strategy=digest", "--timeout=10s", "--tries=1", image]),
+        option("login", credentials.map(|(user, secret)| format!("{user}@{registry}={secret}"))),
+        option("ca-file", login.ca_file.clone()),
+        option("plain-http", platform::host_and_port(registry).is_some_and(is_loopback).then_some(registry)),
+    ];
+    match error_code(run, &command.concat())?.as_deref() {
+        None => {}
+        Some("not_found") => {
+            run.warn(
+                registry,
+                "image",
+                format!("it has no image {image}"),
+                format!("build and push it, or correct {key}"),
+            );
+        }
+        Some("auth") if credentials.is_some() => {
+            run.warn(registry, "server-login", "it refuses the login", "correct logins.registry");
+        }
+        Some(reason) => run.report.message(format!("{key} is not checked: {reason}")),
+    }
+    Ok(())
+}
+
+/// Warns if the Git server refuses the login of the charts. The branch may not exist yet.
+pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
+    let login: Login = run.platform().logins.get("charts").cloned().unwrap_or_default();
+    let command = [
+        words(&["chart-push", "--plan", "--message=none", "--timeout=20s", "--tries=1", "--branch", branch]),
+        option("repo", run.platform().endpoints.charts.clone()),
+        option("token", login.secret()),
+        option("user", login.user.clone()),
+        option("ca-file", login.ca_file.clone()),
+        words(&["--", "true"]),
+    ];
+    match error_code(run, &command.concat())?.as_deref() {
+        None | Some("not_found") => {}
+        Some("auth") => {
+            run.warn("charts", "server-login", "the Git server refuses the login", "correct logins.charts");
+        }
+        Some(reason) => run.report.message(format!("logins.charts is not checked: {reason}")),
+    }
+    Ok(())
+}
+
+/// Runs a command of the optional area `delivery`. Returns the code of its failure, or else a description.
+fn error_code(run: &Run, command: &[String]) -> Outcome<Option<String>> {
+    if run.system.find(&command[0]).is_none() {
+        return Ok(Some(format!("{} is not installed", command[0])));
+    }
+    let reply = run.local_silently(command, None)?;
+    let record: Value =
+        serde_json::from_str(reply.text.lines().next_back().unwrap_or_default()).unwrap_or_default();
+    // chart-push has the code only in its message.
+    let code = ["auth", "not_found"]
+        .into_iter()
+        .find(|code| record["error"] == *code || reply.messages.contains(&format!(": {code}: ")));
+    Ok((reply.status != 0).then(|| code.or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
+}
