@@ -42,6 +42,11 @@ impl Problem<'_> {
         format!("{:.12}", files::sha256_hex(format!("{} {identity} {level}", self.area).as_bytes()))
     }
 
+    /// Returns the area that must have been checked for the problem to end. Leases are read with the workloads.
+    fn source_area(&self) -> &'static str {
+        if self.finding.check == "no-leader" { "rollouts" } else { self.area }
+    }
+
     fn is_urgent(&self) -> bool {
         is_critical(self.finding) && !NODE_EFFECTS.contains(&self.finding.check.as_str())
     }
@@ -149,7 +154,7 @@ pub(super) fn values(host: &str, reports: &[Report], operation: &Operation) -> V
             && !problem.is_planned(operation)
             && !problems.iter().any(|cause| problem.is_effect_of(cause))
         {
-            discovery.push(json!({"{#ID}": id, "{#TITLE}": problem.title(), "{#AREA}": problem.area, "{#CHECK}": problem.finding.check,
+            discovery.push(json!({"{#ID}": id, "{#TITLE}": problem.title(), "{#AREA}": problem.source_area(), "{#CHECK}": problem.finding.check,
                 "{#LEVEL}": problem.level(), "{#COUNT}": count, "{#PERIOD}": period}));
             values.push(zabbix_value(host, &format!("bareplane.problem[{id}]"), &problem.text()));
         }
@@ -203,6 +208,8 @@ mod tests {
         );
         assert_eq!(titles, ["etcd has no quorum"]);
         assert!(list.contains(&"unchecked=rollouts".to_owned()));
+        let finding = &Finding { check: "no-leader".into(), ..Finding::default() };
+        assert!(list.contains(&format!("unchecked={}", Problem { area: "nodes", finding }.source_area())));
     }
 
     #[test]
