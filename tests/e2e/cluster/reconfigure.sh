@@ -50,7 +50,9 @@ add_cluster_setting 'api_server: {extra_names: [api.example]}'
 add_cluster_setting 'kubelet: {flags: {node-labels: rack=r7}}'
 printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'metricsBindAddress: 0.0.0.0:10249' >proxy.yaml
 { ! serves_name && ! proxy_listens; } || fail "the settings are in effect before the change"
+kubectl -n kube-system get configmap kubeadm-config -o json | jq '.data[] |= sub("certSANs:"; "certSANs:\n  - by-hand.test")' | kubectl replace -f -
 expect 1 up --plan --extra proxy.yaml
+[ "$(grep -o 'the upload removes .*' "$ERR" | sort -u)" = "the upload removes apiServer name by-hand.test (present)" ] || fail "not the edit by hand"
 assert_records 'all(.record == "change") and any(.host == "w1" and .diff == "-maxPods: 110\n+maxPods: 70\n") and any(.target == "daemonset/kube-proxy")'
 [ "$(cluster_fingerprint)" = "$before" ] || fail "the plan has changed a host"
 etcd=$(process_id cp1 etcd)

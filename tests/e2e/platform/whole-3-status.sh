@@ -46,6 +46,15 @@ eventually 90 status --format prometheus
 grep -qx 'bareplane_area_status{cluster="main",area="logs",status="pass"} 1' "$OUT" || fail "no metric for the logs"
 proved "the status is green"
 
+for name in ZABBIX_PASSWORD ELASTIC_PASSWORD; do
+  expect 2 env "$name=mistyped" cluster-up apply --part monitoring,logging platform.yaml
+  assert_stderr "refused before any change"
+done
+sed 's|/bareplane-ci:|&0|' platform.yaml >mistyped.yaml
+expect 1 env CHARTS_TOKEN=mistyped cluster-up plan --part updates mistyped.yaml
+assert_records 'map(select(.status == "warn").check) == ["image", "server-login"]'
+proved "the preflight names wrong logins and a missing image"
+
 # assert_cause CHECK TEXT: the first finding is a failure of that check, and has the text and a command.
 assert_cause() {
   eventually 90 status_has "\$findings[0] | .status == \"fail\" and .check == \"$1\" and (.target + .why | contains(\"$2\")) and (.fix | endswith(\"\`\"))"

@@ -361,6 +361,18 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn only_the_documents_server_gets_its_login() {
+        let sections =
+            "  elasticsearch: ['https://es.lan:9200']\nlogging: {shipper: {user: u, password: 'env:P'}}";
+        let platform = platform::parse(&format!("{EXAMPLE_PLATFORM}{sections}")).unwrap();
+        let secret = |url| {
+            let args = TestArgs::parse_from(["t", "--engine", "fluentd", "--url", url]);
+            Setup::new(&platform, &args.options).unwrap().secret
+        };
+        assert!(secret("https://es.lan:9200/").is_some() && secret("https://es.lan:9201").is_none());
+    }
+
+    #[test]
     fn splits_a_url_into_its_parts() {
         let describe =
             |url| split_url(url).map(|(scheme, host, port, path)| format!("{scheme} {host} {port} {path}"));

@@ -115,6 +115,15 @@ fn a_budget_that_an_operator_may_lift_only_warns() {
 }
 
 #[test]
+fn two_brokers_that_cannot_leave_one_node_fail() {
+    let mut brokers = cluster(["w1", "w1", "w2"].map(|node| pinned(pod("StrimziPodSet/web", node))));
+    brokers.budgets = vec![budget("main", "minAvailable", 2)];
+    assert!(summary(&brokers, &turns()).contains("w1 disruption-budget Warn"));
+    brokers.budgets[0].metadata.owner_references = parse(json!([{"kind": "Kafka"}]));
+    assert!(summary(&brokers, &turns()).contains("w1 disruption-budget Fail"));
+}
+
+#[test]
 fn workloads_that_lose_all_ready_replicas_are_named() {
     let mut one_ready = cluster(web(["w1", "w2"]));
     one_ready.pods[0].status.conditions.clear();

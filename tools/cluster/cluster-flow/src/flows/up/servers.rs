@@ -50,9 +50,9 @@ pub(super) fn look_up_image(run: &mut Run, key: &str, image: &str) -> Outcome {
         option("ca-file", login.ca_file.clone()),
         option("plain-http", platform::host_and_port(registry).is_some_and(is_loopback).then_some(registry)),
     ];
-    match error_code(run, &command.concat())?.as_deref() {
+    match error_code(run, &[], &command.concat())?.as_deref() {
         None => {}
-        Some("not_found") => {
+        Some("not_found" | "no_match") => {
             run.warn(
                 registry,
                 "image",
@@ -79,7 +79,9 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
         option("ca-file", login.ca_file.clone()),
         words(&["--", "true"]),
     ];
-    match error_code(run, &command.concat())?.as_deref() {
+    // Git would prefer a login in the operator's .netrc, which the job does not have.
+    let without_home = words(&["env", &format!("HOME={}", run.work.create_dir("home")?)]);
+    match error_code(run, &without_home, &command.concat())?.as_deref() {
         None | Some("not_found") => {}
         Some("auth") => {
             run.warn("charts", "server-login", "the Git server refuses the login", "correct logins.charts");
@@ -90,15 +92,15 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
 }
 
 /// Runs a command of the optional area `delivery`. Returns the code of its failure, or else a description.
-fn error_code(run: &Run, command: &[String]) -> Outcome<Option<String>> {
+fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> Outcome<Option<String>> {
     if run.system.find(&command[0]).is_none() {
         return Ok(Some(format!("{} is not installed", command[0])));
     }
-    let reply = run.local_silently(command, None)?;
+    let reply = run.local_silently(&[wrapper, command].concat(), None)?;
     let record: Value =
         serde_json::from_str(reply.text.lines().next_back().unwrap_or_default()).unwrap_or_default();
     // chart-push has the code only in its message.
-    let code = ["auth", "not_found"]
+    let code = ["auth", "not_found", "no_match"]
         .into_iter()
         .find(|code| record["error"] == *code || reply.messages.contains(&format!(": {code}: ")));
     Ok((reply.status != 0).then(|| code.or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
