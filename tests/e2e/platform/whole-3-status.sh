@@ -104,8 +104,8 @@ expect 0 bareplane history platform.yaml
 assert_records 'map(select(.host == "lb1")) | last | .state == "undone" and .undo == null'
 proved "the history lists the changes, and its undo command works"
 
-edit_document 'del(.monitoring, .logging, .image_updates)'
-expect 0 cluster-up apply --part monitoring,logging,updates platform.yaml
+edit_document 'del(.monitoring, .logging, .image_updates, .cluster.backup.offsite, .cluster.certificate_renewal)'
+expect 0 cluster-up apply --part renewal,monitoring,logging,updates,offsite platform.yaml
 hosts exec cp1 sh -c '[ -z "$(ls /etc/bareplane/agents)" ] && ! systemctl -q is-active bareplane-logs-pods bareplane-checks.timer' || fail "agents are left"
 [ -z "$(kubectl -n bareplane-updates get cronjobs,secrets -o name)" ] || fail "the updater is left"
 hosts exec cp3 mv /etc/kubernetes/manifests/etcd.yaml /root

@@ -14,6 +14,7 @@ for name in cp1 cp2 cp3; do
   KUBERNETES_VERSION=$PREVIOUS_KUBERNETES_VERSION reissue $name 480h
   within 120 eval "! is_served_for $name 6443 30"
 done
+hosts exec cp1 mkdir -p /run/bareplane
 expect 1 hosts exec cp1 flock /run/bareplane/cluster.lock sh -c 'systemctl start --no-block bareplane-renewal && sleep 15 &&
   systemctl stop bareplane-renewal && openssl x509 -checkend 2592000 -in /etc/kubernetes/pki/apiserver.crt'
 proved "nothing is renewed during another operation"
