@@ -48,7 +48,7 @@ END
 mkdir chart/crds launcher
 for kind in Topic Pool; do sed "/^---/Q; s/Queue/$kind/; s/queues/${kind,}s/" operator.yaml >chart/crds/$kind.yaml; done
 printf '#!/bin/sh\nexec "%s" "$@"\n' "$HELM3/bin/helm" >launcher/helm && chmod +x launcher/helm
-up_with_helm_3() { PATH=$WORK/launcher:$PATH up; }
+up_with_helm_3() { PATH=$WORK/launcher:$PATH up apply; }
 operator="{name: operator, namespace: operators, manifest: operator.yaml}"
 shop() { echo "{name: shop, namespace: shop, chart: chart, version: '${2:-1.2.3}', values: {replicas: $1}}"; }
 

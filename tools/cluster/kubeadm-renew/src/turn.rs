@@ -63,11 +63,15 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if let Some((client, uid)) = &self.lease
-            && let Err(error) =
-                client.delete(&format!("{LEASES}/{LEASE_NAME}"), uid, None, request_deadline())
-        {
-            cli::warn(format!("releasing the lease {LEASE_NAME}: {error}; it expires by itself"));
+        let Some((client, uid)) = &self.lease else { return };
+        let release = || {
+            client
+                .delete(&format!("{LEASES}/{LEASE_NAME}"), uid, None, request_deadline())
+                .context(format!("releasing the lease {LEASE_NAME}"))
+        };
+        // The first try may use a connection to the API server from before its restart.
+        if let Err(error) = poll(request_deadline(), release) {
+            cli::warn(format!("{error}; it expires by itself"));
         }
     }
 }
