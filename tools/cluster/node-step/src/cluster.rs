@@ -1,12 +1,19 @@
 //! The steps around `kubeadm init` and `kubeadm join`.
 
+use std::time::Duration;
+
 use clap::Args as Group;
-use process::ProcessExit;
+use process::{ProcessExit, Retry};
 use records::Action;
 
 use crate::step::{
     CA_CERTIFICATE, RUN_DIR, Result, Step, failure, pass_on_messages, read_file, text, with_retries,
 };
+
+/// kubeadm refuses the name of a ready node. After a restore, a node that is gone stays ready until the controller
+/// manager has started and its grace period has passed.
+const NODE_EXISTS: &str = r#"status "Ready" already exists"#;
+const STALE_NODE_TIMEOUT: Duration = Duration::from_mins(3);
 
 #[derive(Group)]
 pub(crate) struct Host {
@@ -50,7 +57,12 @@ impl JoinArgs {
     pub(crate) fn run(&self, step: &mut Step, verb: &str) -> Result {
         let words: Vec<_> =
             ["kubeadm-join", verb].into_iter().chain(self.args.iter().map(String::as_str)).collect();
-        let first = step.run(&words, "")?;
+        let mut retry =
+            Retry::new(Duration::from_secs(5), Duration::from_secs(10)).timeout(STALE_NODE_TIMEOUT);
+        let mut first = step.run(&words, "")?;
+        while text(&first.stderr).contains(NODE_EXISTS) && retry.wait(None).is_ok() {
+            first = step.run(&words, "")?;
+        }
         let result = step.pass_on(&first);
         if first.exit != ProcessExit::Code(3) {
             return result;
