@@ -2,6 +2,7 @@
 # Without an API server the address stays for the listeners, and a balancer that alone is cut off yields.
 # Weight: 0.75
 # Needs: root, need_lab
+# Clock: real, since the check that keepalived runs as a script fails with a shifted one
 LAB=${LAB:-bpe2e}
 # Use a separate lab, so that the shared one is not disturbed.
 export LAB=d${LAB#?}
