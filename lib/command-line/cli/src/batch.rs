@@ -11,7 +11,7 @@ pub const BATCH_ID_VARIABLE: &str = "BAREPLANE_BATCH";
 /// The name of the environment variable that lets a sink continue although its target lacks earlier batches.
 pub const ACCEPT_GAPS_VARIABLE: &str = "BAREPLANE_ACCEPT_GAPS";
 
-/// Returns whether this command runs under the `--into` of a source that retries failures, and that nobody watches.
+/// Returns whether this command runs under the `--into` of an unattended source, which retries failures.
 pub fn is_unattended() -> bool {
     std::env::var_os("BAREPLANE_UNATTENDED").is_some_and(|value| value == "1")
 }

@@ -17,13 +17,13 @@ use crate::{Buffering, Error, Pipeline, Result};
 /// commands before it may have filtered out all rows of later ones.
 const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
 
-/// The environment variable that tells a command that its failure is retried, and that nobody watches.
+/// The environment variable that tells a command that it runs unattended, and is retried after a failure.
 const UNATTENDED_VARIABLE: &str = "BAREPLANE_UNATTENDED";
 
 /// The disk counts as tight if it has less room than this many times a batch.
 const TIGHT_DISK_FACTOR: u64 = 64;
 
-/// Batches that have waited behind a slower delivery are verified, since somebody may have touched them.
+/// Batches that have waited behind a slower delivery are verified, since their files may have changed.
 const SLOW_DELIVERY: Duration = Duration::from_secs(3);
 
 /// The number of pending batches at which a source without [`Buffering`] waits for its commands.

@@ -56,7 +56,7 @@
 //! - `hardware`: the poller's last readings are at most five minutes old, and within their limits. Without
 //!   `monitoring`, the BMCs are read directly if the document has their login.
 //! - `monitoring`: the agents run, and Zabbix has accepted each host's checks in the last five minutes. It
-//!   warns if Zabbix would tell nobody.
+//!   warns if Zabbix has no recipient.
 //! - `logs`: the shippers run, and Elasticsearch has a heartbeat of each host from the last five minutes.
 //! - `kafka`: no consumer group has lost messages, or exceeds the limits of a `--pipeline`.
 //! - `rollouts`: deployments, stateful sets and daemon sets have their pods, the last run of each cron job has

@@ -37,7 +37,7 @@ const SELECTORS: [(&str, &str); 8] = [
     ("recovery_operations", "selectRecoveryOperations"),
 ];
 
-/// Returns an unprivileged role, and a password that nobody learns and that meets every policy.
+/// Returns an unprivileged role, and a throwaway password that meets every policy.
 fn role_and_password(server: &Server) -> Result<Value> {
     let roles: Vec<Value> = server.query_list(
         "role.get",

@@ -142,7 +142,7 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     ))
 }
 
-/// Warns if Zabbix would tell nobody of a problem.
+/// Warns if Zabbix has no recipient of a problem.
 fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
     let next = survey.args.remote.flow_line("cluster-up apply --part monitoring --test-alarm");
     if probe.has_result() {
