@@ -128,6 +128,8 @@ pub(crate) struct BalancerSetup {
     servers: Vec<Server>,
     /// Whether an API server that returns must stay ready for some seconds before it gets requests.
     has_slow_rise: bool,
+    /// Whether the master sends a gratuitous ARP every second.
+    has_fast_garp_refresh: bool,
     pub(crate) listeners: Vec<ListenerSetup>,
     /// The options with which ha-vipcheck keeps the address for the listeners, each after a space.
     fallback_options: String,
@@ -225,6 +227,7 @@ impl BalancerSetup {
             families,
             servers: servers(platform)?,
             has_slow_rise: platform.cluster.failover == Failover::Fast && servers(platform)?.len() > 1,
+            has_fast_garp_refresh: platform.cluster.failover == Failover::Fast,
             listeners: listeners.collect::<Result<_, _>>()?,
             backlog: Backlog::MINIMUM,
             check: Check::new(balancing),
