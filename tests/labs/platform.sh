@@ -8,7 +8,7 @@
 # Saved disks are used for a day, with the lab and the commands that made them, or while `cluster-lab pin` holds.
 # CALICO names a directory with Calico's calico.yaml, and the files of its images in node, cni and kube-controllers.
 
-uses cluster databases zabbix elastic registry packages maven argocd mail s3 seaweedfs
+uses cluster databases zabbix elastic registry packages maven argocd mail s3 seaweedfs feeds
 uses guide-steps platform/images platform/site
 LAB_VIP=10.77.0.100
 [ -z "${CALICO:-}" ] || CALICO_VERSION=$(sed -n 's|.*image: .*/node:||p' "$CALICO/calico.yaml" | sort -u)
@@ -71,8 +71,8 @@ prepare_bare_hosts() {
   cluster document ha+ "$PREVIOUS_KUBERNETES_VERSION" | sed 's/10\.79\.3\./10.77.0./' >hosts.yaml
   cluster bare --pull hosts.yaml
   for name in $(hosts hosts | jq -r .name); do
-    tar -cC "$(debian_packages zabbix-agent)" . -C /etc resolv.conf -C "$WORK/site" ca.crt | hosts exec "$name" sh -ec '
-      mkdir /opt/debian && cd /opt/debian && tar -x && mv resolv.conf /etc && cat ca.crt >>/etc/ssl/certs/ca-certificates.crt
+    tar -cC "$(debian_packages zabbix-agent)" . -C /etc resolv.conf | hosts exec "$name" sh -ec '
+      mkdir /opt/debian && cd /opt/debian && tar -x && mv resolv.conf /etc
       echo "deb [trusted=yes] file:/opt/debian ./" >/etc/apt/sources.list'
   done
 }

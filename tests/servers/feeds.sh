@@ -52,3 +52,10 @@ publish_feeds() {
   echo today.csv.gz | publish epss.empiricalsecurity.com/epss_scores-current.csv.gz.moved
   printf 'cve,epss,percentile\nCVE-2026-2,0.5,0.9\n' | gzip | publish epss.empiricalsecurity.com/today.csv.gz
 }
+
+# Replaces two feeds by ones that cover a Java application on Debian 12.
+publish_java_feeds() {
+  echo '{"tar": {"CVE-2026-2": {"releases": {"bookworm": {"status": "resolved", "fixed_version": "1.0-1"}}}}}' | publish security-tracker.debian.org/tracker/data/json
+  echo '{"id": "GHSA-jfh8-c2jp-5v3q", "affected": [{"package": {"ecosystem": "Maven", "name": "org.apache.logging.log4j:log4j-core"}, "versions": ["2.14.1"]}]}' >entry.json
+  python3 -m zipfile -c "$osv/Maven/all.zip" entry.json
+}

@@ -22,7 +22,7 @@ operator() { client setpriv --reuid nobody --regid nogroup --clear-groups env -u
 
 expect 0 operator bareplane init --ssh-config ssh_config --lb lb1 --control-plane cp1 --worker w1 --vip "$LAB_VIP"
 [ "$(inventory get 'hosts[w1].os' platform.yaml) $(inventory get defaults.ssh.sudo platform.yaml)" = "debian-13 true" ] || fail "init lacks facts"
-sed -i '/^  cni:/d; s|^packages:.*|packages: {kubernetes: {mirror: "file:/opt/mirror", key: key.asc}}|' platform.yaml
+sed -i '/^  cni:/d; /^  runtime:/d; s|^packages:.*|packages: {kubernetes: {mirror: "file:/opt/mirror", key: key.asc}}|' platform.yaml
 set_kubernetes "$KUBERNETES_VERSION"
 add_cluster_setting 'kubeadm: {extra: [kube-proxy-lab.yaml, etcd-lab.yaml]}'
 expect 0 operator cluster-up apply --kubeconfig-out admin.conf platform.yaml

@@ -27,9 +27,7 @@ store_up "$WORK"
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out cosign.key
 openssl pkey -in cosign.key -pubout -out cosign.pub
 publish_feeds
-echo '{"tar": {"CVE-2026-2": {"releases": {"bookworm": {"status": "resolved", "fixed_version": "1.0-1"}}}}}' | publish security-tracker.debian.org/tracker/data/json
-echo '{"id": "GHSA-jfh8-c2jp-5v3q", "affected": [{"package": {"ecosystem": "Maven", "name": "org.apache.logging.log4j:log4j-core"}, "versions": ["2.14.1"]}]}' >entry.json
-python3 -m zipfile -c "$osv/Maven/all.zip" entry.json
+publish_java_feeds
 site_job python3 "$ROOT/tests/servers/feed-mirror.py" 8003 mirror requests
 within 20 is_listening 8003
 DOCKER_CONFIG=$WORK expect 0 sh -c "$(guide 'The vulnerability database' text | cut -d ' ' -f 6-) --feed-mirror http://127.0.0.1:8003"

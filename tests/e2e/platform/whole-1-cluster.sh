@@ -12,13 +12,17 @@ expect 0 guide 1
 describe() { inventory nodes "$1" | jq -c '[.name, .roles, .ip]' | sort; }
 diff <(describe "$WORK/hosts.yaml") <(describe platform.yaml) || fail "init has found other hosts"
 [ "$(inventory get 'hosts[lb1].interface' platform.yaml) $(inventory get 'hosts[w1].os' platform.yaml)" = "eth0 debian-12" ] || fail "init lacks facts"
-# The edits that the guide describes.
-edit_document '.cluster.registry_mirrors."*" = ["https://registry.lan"] | .packages = {kubernetes: {mirror: "file:/opt/mirror", $key}} |
-  .addons += [{name: "metallb", values: {addresses: ["10.77.0.200-10.77.0.220"]}}] | .addons[].repo = "https://charts.lan" |
-  (.hosts[] | select(.name == "w1")).bmc = {$address}' --arg key "$PACKAGE_MIRROR/key.asc" --arg address "$BMC_ADDRESS"
-edit_document '.logins.backup.user = env.AWS_ACCESS_KEY_ID'
+# The edits that the guide describes, for a site without internet.
+bareplane init --full --out - >"$WORK/full.json"
+DOCUMENT=$WORK/full.json edit_document .
+# switch_on PATHS: takes these keys from the document in which none is a comment.
+switch_on() { edit_document "reduce path($1) as \$path (.; setpath(\$path; \$full[0] | getpath(\$path)))" --slurpfile full "$WORK/full.json"; }
+switch_on '.addons, .cluster.certificate_renewal'
+edit_document '.cluster.registry_mirrors."*" = ["https://mirror.lan"] | .packages = {kubernetes: {mirror: "file:/opt/mirror", $key}} |
+  .cluster.registries."mirror.lan" = {user: "nodes", password: "env:PULL_PASSWORD", ca_file: "/etc/bareplane/ca.crt"} |
+  .addons += [{name: "metallb", values: {addresses: ["10.77.0.200-10.77.0.220"]}}] | .addons[].repo = "https://charts.lan"' --arg key "$PACKAGE_MIRROR/key.asc"
 # The edits for hosts that share a kernel and a disk, and for the versions that the tests can install.
-edit_document '.cluster += {$kubernetes, kubeadm: {extra: [$labs + ("/kube-proxy", "/etcd") + "-lab.yaml"]}} | .defaults.commands = "/opt/bareplane"' \
+edit_document 'del(.cluster.runtime) | .cluster += {$kubernetes, kubeadm: {extra: [$labs + ("/kube-proxy", "/etcd") + "-lab.yaml"]}} | .defaults.commands = "/opt/bareplane"' \
   --arg kubernetes "$PREVIOUS_KUBERNETES_VERSION" --arg labs "$ROOT/tests/labs"
 if is_supplied CALICO "Calico as the pod network"; then
   edit_document '.cluster.cni = {$calico, $manifest, encap: "vxlan"}' --arg calico "$CALICO_VERSION" --arg manifest "$CALICO/calico.yaml"
@@ -26,22 +30,18 @@ else
   edit_document 'del(.cluster.cni) | .cluster.other_cni.addon = "routes" | .addons += [{name: "routes", $manifest}]' \
     --arg manifest "$ROOT/tests/labs/platform/pod-network.yaml"
 fi
-expect 0 guide 2
-expect 0 guide 3
 proved "init describes the hosts"
 
-expect 2 env -u BMC_PASSWORD -u ZABBIX_PASSWORD -u CHARTS_TOKEN cluster-up apply platform.yaml
-assert_stderr BMC_PASSWORD && assert_stderr ZABBIX_PASSWORD && assert_stderr CHARTS_TOKEN
-assert_records 'none(.record == "change")'
+expect 1 env PULL_PASSWORD=mistyped cluster-up plan --part init platform.yaml
+assert_records 'any(.check == "server-login" and .target == "mirror.lan")'
 expect 1 cluster-up plan platform.yaml
-assert_records 'any(.host == "zabbix" and .target == "w1") and any(.target == "_security/user/shipper")'
-[ "$(zabbix_do "$WORK/zabbix" host.get '{"filter": {"host": "w1"}}')" = "[]" ] || fail "the plan has changed Zabbix"
 hosts exec w1 sh -c '[ -z "$(ctr -n k8s.io images list -q)$(ls /etc/cni/net.d)" ]' || fail "a bare host has images or a pod network"
-proved "missing secrets are named before any change, and a plan changes nothing"
-
-expect 0 guide 4
-! grep -F -f /etc/bareplane/zabbix.psk -f /etc/bareplane/shipper.password -e "$ELASTIC_PASSWORD" -e "$CHARTS_TOKEN" \
-  -e "$(printf %s "$CHARTS_TOKEN" | base64)" -e 'not checked' "$OUT" "$ERR" || fail "a secret was printed, or a check left out"
+assert_no_secret_or_gap() {
+  ! grep -F "$@" -e "$ELASTIC_PASSWORD" -e "$CHARTS_TOKEN" -e "$PULL_PASSWORD" -e "$(printf %s "$CHARTS_TOKEN" | base64)" \
+    -e 'not checked' -e 'has no image' "$OUT" "$ERR" || fail "a secret was printed, or a check left out"
+}
+expect 0 guide 2
+assert_no_secret_or_gap
 expect 0 kubectl get nodes,daemonsets -n kube-system -o json
 assert_records '.[0].items | (map(select(.kind == "Node").metadata.creationTimestamp) | select(length == 5) | max) <=
   (.[].metadata | select(.name | IN("pod-network", "calico-node")).creationTimestamp)'
@@ -49,13 +49,31 @@ expect 0 kubectl get pods -n kube-system -l k8s-app=kube-dns -o json
 assert_records '[.[0].items[].spec.nodeName] | unique | length == 2'
 expect 0 kubectl get pods -A -l 'app in (traefik, speaker)' -o json
 assert_records '[.[0].items[].status.qosClass] | unique == ["Burstable"]'
-proved "one run builds the platform; the nodes joined before there was a pod network"
+proved "one run builds the cluster from a mirror with a login; the nodes joined before there was a pod network"
 
+switch_on '.cluster.backup, .monitoring, .logging["keep", "shipper"], (.endpoints, .logins)["zabbix", "elasticsearch", "kibana"], .logins["backup", "bmc"]'
+edit_document '.logins.backup.user = env.AWS_ACCESS_KEY_ID | (.hosts[] | select(.name == "w1")).bmc = {$address}' --arg address "$BMC_ADDRESS"
+expect 2 env -u BMC_PASSWORD -u ZABBIX_PASSWORD -u PULL_PASSWORD cluster-up apply platform.yaml
+assert_stderr BMC_PASSWORD && assert_stderr ZABBIX_PASSWORD && assert_stderr PULL_PASSWORD
+assert_records 'none(.record == "change")'
+bash -ec "$(guide_step whole-platform 3 | sed '$d')"
+expect 1 cluster-up plan --part monitoring,logging platform.yaml
+assert_records 'any(.host == "zabbix" and .target == "w1") and any(.target == "_security/user/shipper")'
+[ "$(zabbix_do "$WORK/zabbix" host.get '{"filter": {"host": "w1"}}')" = "[]" ] || fail "the plan has changed Zabbix"
+proved "missing secrets are named before any change, and a plan changes nothing"
+
+expect 0 bash -c "$(guide_step whole-platform 3 | tail -n 1)"
+assert_no_secret_or_gap -f /etc/bareplane/zabbix.psk -f /etc/bareplane/shipper.password
 expect 0 backup-store list platform.yaml
 assert_records 'map(.host) | sort == ["cp1", "cp2", "cp3"]'
 proved "each control plane has stored a backup in S3"
 
+switch_on '.cluster.registries."registry.lan", .image_updates, .logging, .endpoints, .logins["charts", "registry"]'
 expect 0 guide 4
+assert_no_secret_or_gap -f /etc/bareplane/zabbix.psk -f /etc/bareplane/shipper.password
+proved "the shippers and the updater get their images from platform-images"
+
+expect 0 cluster-up apply platform.yaml
 [ ! -s "$OUT" ] || fail "the second run has changed something"
 hosts exec w1 sh -c '! find /run/bareplane -name "run-*" | grep . && [ ! -e /etc/bareplane/agents/bmc-secret ]' || fail "a host has secrets that it does not need"
 proved "the second run changes nothing"

@@ -8,13 +8,9 @@
 uses platform
 WITHOUT_OBSERVERS=yes platform_lab 1
 
-openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out cosign.key
-openssl pkey -in cosign.key -pubout -out cosign.pub
-jq -nc '{id: "GHSA-jfh8-c2jp-5v3q", modified: (now | todate),
-  affected: [{package: {ecosystem: "Maven", name: "org.apache.logging.log4j:log4j-core"}, versions: ["2.14.1"]}]}' >advisory.json
-expect 0 vulndb-build --osv advisory.json -o vulns.db
-printf 'version: 1\nunjudged: warn\n' >scan-policy.yaml
+feeds_up
 expect 0 guide 5
+openssl pkey -in cosign.key -pubout -out cosign.pub
 
 expect 0 guide 6
 [ "$(tail -n 1 "$OUT")" = "Your basket is empty." ] || fail "the first page is missing"

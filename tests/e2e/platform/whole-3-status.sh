@@ -50,7 +50,7 @@ for name in ZABBIX_PASSWORD ELASTIC_PASSWORD; do
   expect 2 env "$name=mistyped" cluster-up apply --part monitoring,logging platform.yaml
   assert_stderr "refused before any change"
 done
-sed 's|/bareplane-ci:|&0|' platform.yaml >mistyped.yaml
+sed 's|/image-update:|&0|' platform.yaml >mistyped.yaml
 expect 1 env CHARTS_TOKEN=mistyped cluster-up plan --part updates mistyped.yaml
 assert_records 'map(select(.status == "warn").check) == ["image", "server-login"]'
 proved "the preflight names wrong logins and a missing image"

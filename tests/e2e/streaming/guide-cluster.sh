@@ -1,11 +1,12 @@
 #!/bin/bash
 # Steps 4 and 6 of docs/streaming.md with real pods: every count adds up, while pods are deleted, steps are scaled and the
-# nodes are rebooted. Then Airflow takes over. The guide also runs dag-render and lake-query.
+# nodes are rebooted. Then Airflow takes over. The guide also runs dag-render and lake-query. The image has
+# kafka-topics db-extract kafka-relay stream-agg lake-sink warehouse-load nosql-put kafka-lag.
 # Weight: all
 # Needs: root, need_cluster_hosts, need_stream_site, need_seaweedfs, need_redis, need_airflow
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
-uses stream-site s3 seaweedfs stores airflow platform/images
+uses stream-site s3 seaweedfs stores airflow
 { need_stream_site && need_seaweedfs && need_redis && need_airflow; } || skip "a component is missing"
 cluster_lab small+
 trap 'status=$?; [ $status = 0 ] || shop logs --prefix -l app.kubernetes.io/part-of || true
@@ -19,12 +20,9 @@ seaweedfs_up "$WORK" && expose 8333 "${S3#*//}"
 redis_up "$WORK" && expose 6379 "127.0.0.1:$(cat redis.port)"
 export LAKE=s3://lake/shop IMAGE=images.test/bareplane:1 AWS_ENDPOINT_URL=http://$SITE_ADDRESS:8333 KUBECONFIG=$LAB_KUBECONFIG
 
-add_programs root bash sh find rm sleep test touch kafka-topics db-extract kafka-relay stream-agg lake-sink warehouse-load nosql-put kafka-lag
-tar -cf layer.tar -C root .
-jq -n --arg id "sha256:$(openssl sha256 -r layer.tar | cut -c1-64)" '{architecture: "amd64", os: "linux", rootfs: {type: "layers", diff_ids: [$id]}}' >config.json
-jq -n '[{Config: "config.json", RepoTags: [env.IMAGE], Layers: ["layer.tar"]}]' >manifest.json
+expect 0 "$ROOT/scripts/platform-images" --pipeline "oci-archive:$WORK/image.tar:$IMAGE"
 for name in w1 w2; do
-  tar -c manifest.json config.json layer.tar | hosts exec $name ctr -n k8s.io images import - >/dev/null
+  hosts exec $name ctr -n k8s.io images import - <image.tar >/dev/null
   hosts exec $name mkdir /srv/volume
   jq -n --arg name $name '{apiVersion: "v1", kind: "PersistentVolume", metadata: {$name}, spec: {
     capacity: {storage: "10Gi"}, accessModes: ["ReadWriteOnce"], local: {path: "/srv/volume"},

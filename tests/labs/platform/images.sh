@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Assembles the platform's images from programs of this machine, and pushes them to the site's registry.
+# Assembles third parties' images from programs of this machine, and pushes them to the site's registry.
 
 REGISTRY_API=http://127.0.0.1:5000/v2
 
@@ -12,7 +12,6 @@ add_programs() {
     program=$(type -P "$program")
     case $program in
       /usr/lib/*) install -D "$program" "$1$program" ;;
-      "$BAREPLANE_BIN"/*) strip -o "$1/usr/bin/${program##*/}" "$program" ;;
       *) install "$program" "$1/usr/bin" ;;
     esac
     # ldd omits the loader of a position-independent Go program.
@@ -64,9 +63,6 @@ publish_images() (
   for name in rancher/local-path-provisioner metallb/{controller,speaker}; do push_programs "$name:lab" "$ORACLES/addons/${name#*/}"; done
   mkdir -p root/{app/config/{ssh,gpg/{source,keys}},home/argocd/cmp-server/plugins}
   push_programs argoproj/argocd:lab "$ARGOCD_PREFIX/bin/argocd" "$HELM/bin/helm" redis-server sh "${git[@]}"
-  push_programs "node-logs:$RELEASE" bash sh find log-tail log-parse kube-enrich efk-ship
-  install -D "$ROOT/scripts/lib/common.sh" root/usr/bin/lib/common.sh
-  push_programs "bareplane-ci:$RELEASE" bash sh env readlink mktemp rm cat sleep jq "${git[@]}" image-update tag-watch chart-push helm-bump
   jlink --add-modules jdk.httpserver --no-header-files --no-man-pages --output root/opt/java
   add_programs root sh
   cp -L /usr/lib/x86_64-linux-gnu/lib{stdc++.so.6,m.so.6,gcc_s.so.1,z.so.1,dl.so.2,pthread.so.0,rt.so.1} root/usr/lib/x86_64-linux-gnu

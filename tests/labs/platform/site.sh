@@ -3,7 +3,9 @@
 # namespaces, in $WORK. The directory `site` has what a later stage needs.
 
 SITE_ADDRESS=10.77.0.250 BMC_ADDRESS=10.77.0.251
-SITE_NAMES=({registry,git,charts,zabbix,es,kibana,mail,s3}.lan registry-1.docker.io)
+SITE_NAMES=({registry,mirror,git,charts,zabbix,es,kibana,mail,s3}.lan registry-1.docker.io
+  osv-vulnerabilities.storage.googleapis.com secdb.alpinelinux.org security-tracker.debian.org cdn.amazonlinux.com linux.oracle.com
+  raw.githubusercontent.com packages.broadcom.com nvd.nist.gov www.cisa.gov epss.empiricalsecurity.com)
 SITE_JOBS=()
 
 site_job() { job "$@" >>"$WORK/site.log" 2>&1 && SITE_JOBS+=("$JOB"); }
@@ -27,7 +29,7 @@ enter_site() {
   cat site/server.{crt,key} >site/server.pem && cp site/ca.crt /etc/bareplane
   unset {http,https}_proxy {HTTP,HTTPS}_PROXY KUBECONFIG
   export {SSL_CERT_FILE,CURL_CA_BUNDLE,GIT_SSL_CAINFO}="$WORK/site/ca.crt" XDG_CACHE_HOME=${CACHE%/*} HOME=$WORK/site/operator
-  export ZABBIX_PASSWORD ELASTIC_PASSWORD=elastic-secret CHARTS_TOKEN=charts-token BMC_PASSWORD=calvin
+  export ZABBIX_PASSWORD ELASTIC_PASSWORD=elastic-secret CHARTS_TOKEN=charts-token BMC_PASSWORD=calvin PULL_PASSWORD=pull-secret
   export MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dmaven.repo.local=$MAVEN_REPOSITORY"
   printf '[user]\nname = operator\nemail = operator@lan\n[init]\ndefaultBranch = main\n' >"$HOME/.gitconfig"
   echo "machine git.lan login oauth2 password $CHARTS_TOKEN" >"$HOME/.netrc"
@@ -56,11 +58,27 @@ frontend web
   bind $SITE_ADDRESS:443 ssl crt site/server.pem
   http-request set-header X-Forwarded-Proto https
   use_backend %[ssl_fc_sni]
+  default_backend feeds
+backend feeds
+  http-request set-path /%[ssl_fc_sni]%[path]
+  server main 127.0.0.1:8006
+userlist nodes
+  user nodes insecure-password $PULL_PASSWORD
+backend mirror.lan
+  http-request auth unless { http_auth(nodes) }
+  server main 127.0.0.1:5000
 $(for backend in registry{.lan,-1.docker.io}:5000 git.lan:8001 charts.lan:8002 zabbix.lan:8003 "s3.lan:${S3##*:}"; do
     printf 'backend %s\n  server main 127.0.0.1:%s\n' "${backend%:*}" "${backend#*:}"
   done)
 END
   within 60 curl -fs https://registry.lan/v2/
+}
+
+# Serves small vulnerability feeds under their publishers' names.
+feeds_up() {
+  (cd "$WORK" && publish_feeds && publish_java_feeds)
+  site_job python3 "$ROOT/tests/servers/feed-mirror.py" 8006 "$WORK/mirror" "$WORK/feed-requests"
+  within 60 is_listening 8006
 }
 
 # Starts an empty Zabbix, mail server, Elasticsearch and Kibana. Only the management of indexes passes through lifecycles.py.

@@ -53,6 +53,19 @@ const OTHER_WAYS: [(&str, &str, &str); 4] = [
     ("kafka-relay", "--topic -t", "name the topic with --from or --to"),
 ];
 
+/// Options of kubeadm and of Kafka's tools, and the keys of our documents that take their place.
+const DOCUMENT_KEYS: [(&str, &str); 9] = [
+    ("--pod-network-cidr --pod-cidr --cluster-cidr", "network.pod_cidr in platform.yaml"),
+    ("--service-cidr", "network.service_cidr in platform.yaml"),
+    ("--control-plane-endpoint", "network.api_endpoint in platform.yaml"),
+    ("--apiserver-advertise-address --node-ip", "hosts[].ip in platform.yaml"),
+    ("--apiserver-cert-extra-sans --tls-san", "cluster.api_server.extra_names in platform.yaml"),
+    ("--kubernetes-version --k8s-version", "cluster.kubernetes in platform.yaml"),
+    ("--image-repository", "cluster.image_repository in platform.yaml"),
+    ("--partitions", "topics.NAME.partitions in pipeline.yaml"),
+    ("--replication-factor", "topics.NAME.replicas in pipeline.yaml"),
+];
+
 const MAX_LISTED_FILES: usize = 1000;
 const PLAN_OPTIONS: &str = "--dry-run --dryrun --noop --check --diff --plan";
 
@@ -119,6 +132,15 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         (verbs, _) if !verbs.is_empty() => return Some(format!("put one of these before it: {verbs}")),
         (_, verbs) if !verbs.is_empty() => return Some(format!("only these subcommands take it: {verbs}")),
         _ => {}
+    }
+    if let Some((_, key)) = DOCUMENT_KEYS.iter().find(|(theirs, _)| is_listed(theirs, option)) {
+        return Some(format!("set {key}"));
+    }
+    let word = option.strip_prefix("--").unwrap_or_default();
+    if let Some(verb) =
+        synonyms(&VERB_SYNONYMS, word).chain([word]).find(|verb| command.find_subcommand(verb).is_some())
+    {
+        return Some(format!("use the subcommand `{verb}`"));
     }
     if is_listed("--output --json -o", option) && find("--format").is_some() {
         let file = if find("--out").is_some() { "use --out" } else { "redirect the output" };
@@ -188,6 +210,8 @@ mod tests {
             [None, None, None]
         );
         assert_eq!(verb_hint(&tool(), "diff"), "did you mean `plan`?");
+        assert_eq!(hint("", "--create").unwrap(), "use the subcommand `apply`");
+        assert!(hint("plan", "--pod-network-cidr").unwrap().contains("network.pod_cidr"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod balancing;
 mod catalog;
 mod cluster;
+mod cron;
 mod flags;
 mod hosts;
 mod listeners;

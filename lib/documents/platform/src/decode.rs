@@ -3,6 +3,7 @@
 //! An invalid field is reported and replaced with an empty value, so that [`check`](crate::check) can still
 //! validate the rest. Such a partial model is never returned to callers.
 
+mod node_groups;
 mod operation;
 mod services;
 mod settings;
@@ -78,10 +79,12 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
             f.one_of(&[("off", Swap::Off), ("no-swap", Swap::NoSwap), ("limited-swap", Swap::LimitedSwap)])
         }),
         max_pods: keys.optional_or("max_pods", defaults::max_pods(), |f| f.integer(1..=65535)),
+        max_open_files: keys.optional("max_open_files", |f| f.integer(1024..=1_048_576)),
         image_repository: keys.optional("image_repository", settings::image_repository),
         registry_mirrors: keys
             .optional("registry_mirrors", operation::decode_registry_mirrors)
             .unwrap_or_default(),
+        registries: keys.optional("registries", services::decode_registries).unwrap_or_default(),
         kubeadm: keys.optional("kubeadm", operation::decode_kubeadm).unwrap_or_default(),
         skip_checks: keys.optional_or("skip_checks", Vec::new(), |f| f.list(operation::check_group)),
         api_server: keys.optional("api_server", settings::decode_api_server).unwrap_or_default(),
@@ -91,6 +94,9 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         scheduler: keys.optional("scheduler", settings::decode_component).unwrap_or_default(),
         etcd: keys.optional("etcd", settings::decode_component).unwrap_or_default(),
         kubelet: keys.optional("kubelet", settings::decode_component).unwrap_or_default(),
+        node_groups: keys.optional_or("node_groups", Vec::new(), |f| {
+            f.list(|f| Some(node_groups::decode_node_group(f).unwrap_or_default()))
+        }),
         audit: keys.optional("audit", settings::decode_audit),
         oidc: keys.optional("oidc", settings::decode_oidc),
         encryption: keys.optional("encryption", settings::decode_encryption),

@@ -10,6 +10,7 @@ mod decode;
 mod defaults;
 mod derive;
 mod model;
+mod node_groups;
 mod operation;
 mod rules;
 #[cfg(feature = "schema")]
@@ -25,6 +26,7 @@ pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
     LoadBalancing, Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,
 };
+pub use node_groups::{NodeGroup, NodeSettings, Taint};
 pub use operation::{
     CniPort, Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, Proxy, Selinux, TurnCheck,
 };

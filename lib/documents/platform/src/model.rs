@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use cidr::{Cidr, Family};
 use serde::Serialize;
 
+use crate::node_groups::NodeGroup;
 use crate::operation::{Kubeadm, Maintenance, OtherCni, Packages, Proxy, Selinux};
 use crate::services::{Addon, ImageUpdates, Logging, Logins, Monitoring};
 use crate::settings::{
@@ -87,12 +88,19 @@ pub struct Cluster {
     #[serde(default = "crate::defaults::max_pods")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub max_pods: u32,
+    /// The limit on the open files of each process in a container; absent for that of containerd's package.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1024, max = 1_048_576)))]
+    pub max_open_files: Option<u32>,
     /// The registry and path of all images of the cluster; absent for their upstream registries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_repository: Option<String>,
     /// The URLs of mirrors, in the order of their use, by registry; `*` stands for all other registries.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub registry_mirrors: BTreeMap<String, Vec<String>>,
+    /// The nodes' pull logins and CAs, by registry or mirror.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub registries: Logins,
     /// Further input for kubeadm.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kubeadm: Kubeadm,
@@ -114,6 +122,9 @@ pub struct Cluster {
     /// Settings of the kubelets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kubelet: Component,
+    /// Labels, taints and kubelet settings for some of the nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub node_groups: Vec<NodeGroup>,
     /// Audit logging; absent if it is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audit: Option<Audit>,

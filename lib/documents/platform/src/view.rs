@@ -57,7 +57,7 @@ impl Platform {
         self.hosts.iter().map(|host| self.host_entry(host))
     }
 
-    fn host_entry(&self, host: &Host) -> HostEntry {
+    pub(crate) fn host_entry(&self, host: &Host) -> HostEntry {
         HostEntry {
             cluster: self.cluster.name.clone(),
             name: host.name.clone(),

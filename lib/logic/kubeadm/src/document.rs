@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use cidr::Family;
-use platform::{Flags, Host, Platform};
+use platform::{Flags, Host, Platform, Role, Taint};
 use records::{Action, Change};
 use serde_json::{Map, Value, json};
 
@@ -138,13 +138,19 @@ pub(crate) fn node_registration(
         .map(|ip| ip.to_string())
         .collect::<Vec<_>>()
         .join(",");
-    let kubelet_flags = [vec![("node-ip", node_ip)], flag_list(&platform.cluster.kubelet.flags)].concat();
-    let is_worker_too = host.has_role(platform::Role::ControlPlane) && host.has_role(platform::Role::Worker);
+    let settings = platform.node_settings(host);
+    let kubelet_flags = [vec![("node-ip", node_ip)], flag_list(&settings.kubelet_flags)].concat();
+    let taints = if host.has_role(Role::ControlPlane) {
+        // kubeadm taints control planes unless the list of taints is explicitly empty.
+        host.has_role(Role::Worker).then(|| json!([]))
+    } else {
+        // A worker registers with its taints, so that no pod arrives before them.
+        (!settings.taints.is_empty()).then(|| settings.taints.iter().map(Taint::to_json).collect())
+    };
     Ok(json_object([
         ("name", Some(json!(host.name))),
         ("criSocket", Some(json!(socket))),
-        // kubeadm taints control planes unless the list of taints is explicitly empty.
-        ("taints", is_worker_too.then(|| json!([]))),
+        ("taints", taints),
         ("kubeletExtraArgs", Some(api.extra_args(&kubelet_flags))),
     ]))
 }

@@ -6,7 +6,7 @@
 //!
 //! Each init, join and reconfiguration stores a `baseline` of the desired and observed settings. The baseline distinguishes a
 //! setting that was removed from the documents from a default of kubeadm, and replaces sources that cannot be
-//! read. Nodes without a baseline are compared with the tables in `defaults`.
+//! read. The tables in `defaults` predict the other settings. On a running node, the `installed` kubeadm overrules them.
 //!
 //! Before kubeadm writes a file or an add-on again, `upgrade` and `addons` compare it whole, with `fields`.
 
@@ -18,6 +18,7 @@ mod desired;
 #[cfg(test)]
 mod edit_tests;
 mod fields;
+mod installed;
 mod observed;
 mod settings;
 #[cfg(test)]

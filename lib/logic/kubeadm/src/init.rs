@@ -129,7 +129,10 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
     options.extra_configs.iter().try_for_each(|extra| extra.merge_into(&mut configs))?;
     let cluster = &platform.cluster;
     for (flags, merged_args) in [
-        (flag_list(&cluster.kubelet.flags), &configs[0]["nodeRegistration"]["kubeletExtraArgs"]),
+        (
+            flag_list(&platform.node_settings(host).kubelet_flags),
+            &configs[0]["nodeRegistration"]["kubeletExtraArgs"],
+        ),
         (api_server::flags(cluster), &configs[1]["apiServer"]["extraArgs"]),
         (flag_list(&cluster.controller_manager.flags), &configs[1]["controllerManager"]["extraArgs"]),
         (flag_list(&cluster.scheduler.flags), &configs[1]["scheduler"]["extraArgs"]),

@@ -9,6 +9,7 @@ use crate::artifact::{Artifact, Kind};
 use crate::lock::Lock;
 
 const TOOL: &str = "cluster-download";
+const KUBERNETES_FINGERPRINT: &str = "DE15B14486CD377B9E876E1A234654DA9A296436";
 const FINGERPRINT_RULE: Rule = Rule::new(TOOL, "key-fingerprint", Severity::Critical, "not the expected key");
 const CHECKSUM_RULE: Rule = Rule::new(TOOL, "checksum", Severity::Critical, "not the expected file");
 const UNVERIFIED_RULE: Rule = Rule::new(
@@ -65,6 +66,18 @@ pub(crate) fn verify(
     } else if let Some(recorded) = lock.get(&artifact.lock_name) {
         compare(recorded, Verification::Lock, &format!(", or remove its entry from {lock}"))
     } else if is_authentic {
+        // Upstream may replace its key during this release's life, so another one is no reason to refuse.
+        if artifact.source.to_string().starts_with("https://pkgs.k8s.io/")
+            && identities != [KUBERNETES_FINGERPRINT]
+        {
+            cli::warn_with_hint(
+                format!(
+                    "pkgs.k8s.io has the key {}, not {KUBERNETES_FINGERPRINT}, which this Bareplane knows",
+                    identities.join(", ")
+                ),
+                format!("if its publisher confirms it, add {field}"),
+            );
+        }
         Ok(Verification::FirstUse)
     } else {
         refuse(UNVERIFIED_RULE, &[], "")

@@ -30,6 +30,7 @@ mod balancer;
 mod chart;
 mod cluster;
 mod kubeconfig;
+mod node_groups;
 mod objects;
 mod packages;
 mod reset;
@@ -78,6 +79,8 @@ enum Command {
     Renew(WithMode<cluster::JoinArgs>),
     /// Join the cluster, with a second try
     Join(WithMode<cluster::JoinArgs>),
+    /// Give nodes the labels and taints of their groups
+    NodeGroups(WithMode<node_groups::Args>),
     /// Apply a manifest to the cluster
     Manifest(WithMode<cluster::Manifest>),
     /// Replace a DNS pod if all run on one node, although another is ready
@@ -146,6 +149,7 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::Balancer(call) => call.run(step, balancer::set_up),
         Command::Renew(call) => call.run(step, |step, args| args.run(step, "renew")),
         Command::Join(call) => call.run(step, |step, args| args.run(step, step.verb())),
+        Command::NodeGroups(call) => call.run(step, node_groups::run),
         Command::Manifest(call) => call.run(step, cluster::apply_manifest),
         Command::SpreadDns(call) => call.run(step, |step, ()| cluster::spread_dns(step)),
         Command::Addon(call) => call.run(step, addon::run),

@@ -16,6 +16,8 @@ use version::SemanticVersion as Version;
 use crate::packages::{self, Containerd, DOCKER_FIX, OLDEST_CONTAINERD, parse_version};
 use crate::step::{self, KUBELET_CONF, RUN_DIR, Result, Step, exists, text};
 
+const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+
 #[derive(Group)]
 #[group(skip)]
 pub(crate) struct Args {
@@ -46,6 +48,12 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
         }
     }
     needed.extend(["haproxy", "keepalived"].into_iter().filter(|name| has_role("lb") && !step.has(name)));
+    if !needed.is_empty() && (has_role("control-plane") || has_role("lb")) && !step.has("nft") {
+        cli::warn_with_hint(
+            "without nft, requests may fail during later upgrades and reboots",
+            "install the package nftables",
+        );
+    }
     needed.extend((has_role("monitored") && !step.has("zabbix_agentd")).then_some("zabbix-agent"));
     if needed.is_empty() && args.setup.is_empty() {
         return Ok(());
@@ -94,7 +102,11 @@ fn stage(step: &Step, args: &Args, root: &str) -> Result<Vec<Finding>> {
 
 fn query(step: &Step, args: &Args, needed: &[&str], root: &str) -> Result<Vec<Finding>> {
     let unavailable = |cause: &str| {
-        let fix = "check the host's sources, its network, --mirror and the keys";
+        let fix = if cause.contains("ertificate") && !CA_BUNDLES.into_iter().any(exists) {
+            "this host trusts no CA: install the package ca-certificates on it"
+        } else {
+            "check the host's sources, its network, --mirror and the keys"
+        };
         let finding = step.finding("repository-unavailable", "a package repository cannot be read", fix);
         finding.with_current(cause.replace(root, ""))
     };

@@ -13,7 +13,7 @@ const FORMER_UPSTREAM_REGISTRIES: [&str; 3] =
     ["k8s.gcr.io", "gcr.io/google_containers", "gcr.io/google-containers"];
 
 /// The versions and images that the configuration must fit.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct DesiredConfig {
     pub(crate) release: Release,
     /// The minor version of Kubernetes.
@@ -27,6 +27,12 @@ pub(crate) struct DesiredConfig {
     pub(crate) image_repository: Option<String>,
     /// `cluster.registry_mirrors`.
     pub(crate) registry_mirrors: BTreeMap<String, Vec<String>>,
+    /// `cluster.registries`.
+    pub(crate) registries: platform::Logins,
+    /// The content of `--registry-secrets`; null without that option.
+    pub(crate) registry_secrets: serde_json::Value,
+    /// `cluster.max_open_files`.
+    pub(crate) max_open_files: Option<u32>,
     /// containerd's environment variables for `network.proxy`; empty without one.
     pub(crate) proxy_variables: Vec<(&'static str, String)>,
 }
@@ -53,6 +59,9 @@ impl DesiredConfig {
             pause: runtime.and_then(|runtime| runtime.pause.clone()),
             image_repository: platform.cluster.image_repository.clone(),
             registry_mirrors: platform.cluster.registry_mirrors.clone(),
+            registries: platform.cluster.registries.clone(),
+            registry_secrets: serde_json::Value::Null,
+            max_open_files: platform.cluster.max_open_files,
             proxy_variables: platform.network.proxy.as_ref().map_or_else(Vec::new, |proxy| {
                 vec![
                     ("HTTP_PROXY", proxy.url.clone()),
@@ -62,6 +71,22 @@ impl DesiredConfig {
                 ]
             }),
         }
+    }
+
+    /// Returns a registry's `password` or `ca`, if it was given.
+    pub(crate) fn registry_secret(&self, registry: &str, name: &str) -> Option<&str> {
+        self.registry_secrets[registry][name].as_str().filter(|text| !text.is_empty())
+    }
+
+    pub(crate) fn registries_with_ca(&self) -> impl Iterator<Item = &str> {
+        self.registries
+            .iter()
+            .filter(|(_, login)| login.ca_file.is_some())
+            .map(|(registry, _)| registry.as_str())
+    }
+
+    pub(crate) fn has_hosts_files(&self) -> bool {
+        !self.registry_mirrors.is_empty() || self.registries_with_ca().next().is_some()
     }
 
     /// Decides the pause image, given the one in effect.

@@ -1,6 +1,6 @@
 //! Judges a machine's configuration as it is, and computes the fixed text of config.toml.
 
-use file_transaction::InspectionReport;
+use file_transaction::{DesiredEntry, InspectionReport};
 use node::Machine;
 use platform::{Host, Role};
 use records::{Finding, Status};
@@ -8,8 +8,8 @@ use records::{Finding, Status};
 use crate::checks::{self, Edit, Outcome, TOOL};
 use crate::config::{CONFIG_FILE, Config};
 use crate::desired::DesiredConfig;
-use crate::egress;
 use crate::toml_text::{ParseError, TomlText};
+use crate::{logins, managed_files};
 
 /// The findings for a configuration, and its fixed text.
 pub(crate) struct Evaluation {
@@ -35,7 +35,7 @@ impl Evaluation {
             edit_errors,
             files: Vec::new(),
             new_pause_image: None,
-            registry_dir: egress::DEFAULT_REGISTRY_DIR.to_owned(),
+            registry_dir: managed_files::DEFAULT_REGISTRY_DIR.to_owned(),
         }
     }
 }
@@ -51,19 +51,52 @@ pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -
         report.not_applicable("runtime", "no kubelet runs here");
         return Ok(Evaluation::without_text(report, Vec::new()));
     }
-    let current_text = machine.read_text(CONFIG_FILE)?;
+    let (current_text, current_logins) =
+        machine.read_text(CONFIG_FILE)?.as_deref().map(logins::split).unzip();
     let mut evaluation = evaluate(current_text.as_deref(), machine, host, desired)?;
-    let is_changed = evaluation.config_text.as_str() != current_text.as_deref().unwrap_or_default();
-    if is_changed && evaluation.edit_errors.is_empty() {
-        evaluation
-            .report
-            .desired_entries
-            .push(machine.with_content(CONFIG_FILE, evaluation.config_text.as_str()));
+    if evaluation.edit_errors.is_empty() {
+        let current_logins = current_logins.unwrap_or_default();
+        let new_logins = check_logins(&mut evaluation, &current_logins, desired);
+        let new_text = evaluation.config_text.as_str();
+        if new_text != current_text.unwrap_or_default() || new_logins != current_logins {
+            let text = logins::join(new_text, &new_logins);
+            evaluation.report.desired_entries.push(if new_logins.is_empty() && current_logins.is_empty() {
+                machine.with_content(CONFIG_FILE, text)
+            } else {
+                DesiredEntry::file(CONFIG_FILE, text, 0o600).secret()
+            });
+        }
     }
-    egress::check_proxy(machine, desired, &mut evaluation.report)?;
-    egress::check_mirrors(machine, desired, &evaluation.registry_dir, &mut evaluation.report)?;
-    evaluation.files.push(egress::PROXY_FILE.to_owned());
+    managed_files::check_open_files(machine, desired, &mut evaluation.report)?;
+    managed_files::check_proxy(machine, desired, &mut evaluation.report)?;
+    managed_files::check_mirrors(machine, desired, &evaluation.registry_dir, &mut evaluation.report)?;
+    evaluation.files.extend([managed_files::PROXY_FILE, managed_files::LIMITS_FILE].map(str::to_owned));
     Ok(evaluation)
+}
+
+/// Returns the block of logins that the file is to have.
+fn check_logins(evaluation: &mut Evaluation, current: &str, desired: &DesiredConfig) -> String {
+    const CHECK: &str = "registry-login";
+    let Evaluation { report, config_text, .. } = evaluation;
+    match logins::render(desired, config_text) {
+        None => {
+            report
+                .warn(CHECK, "a password of cluster.registries was not given, so all logins stay as they are")
+                .fix(managed_files::SECRETS_FIX);
+        }
+        Some(block) if TomlText::parse(logins::join(config_text.as_str(), &block)).is_err() => {
+            report
+                .fail(CHECK, "the file has its own login for a registry of cluster.registries, or an inline table for them")
+                .file(CONFIG_FILE)
+                .fix("remove it from the file, or the login from the platform document");
+        }
+        Some(block) if block != current => {
+            report.fail_fixable(CHECK, "the logins differ from the platform document").file(CONFIG_FILE);
+            return block;
+        }
+        Some(_) => {}
+    }
+    current.to_owned()
 }
 
 /// Evaluates a text as the machine's config.toml; `current` is `None` if the file does not exist.

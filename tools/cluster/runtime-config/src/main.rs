@@ -67,7 +67,10 @@
 //! - registry: `config_path` is not combined with the older `mirrors`, or in 1.x with
 //!   `configs.*.tls`. A login in `configs.*.auth` is fine
 //! - registry-mirror: each registry of `cluster.registry_mirrors` has its hosts.toml, and
-//!   `config_path` names their directory. A file that you wrote is never replaced
+//!   `config_path` names their directory. A file that you wrote is never replaced.
+//!   The same holds for the CAs of `cluster.registries`
+//! - registry-login: config.toml has the logins of `cluster.registries`
+//! - open-files: the unit has `cluster.max_open_files`
 //! - proxy: the unit has `network.proxy`, with the cluster's networks and names in
 //!   `NO_PROXY`
 //! - snapshotter: it is built in, or a proxy plugin. One that needs a file system or
@@ -83,11 +86,18 @@
 //!
 //! `plan` and `apply` report the failures that `apply` cannot fix, with status 1.
 //!
+//! # Private registries
+//!
+//! The document's passwords and CAs are on the operator's machine, so cluster-up(1) sends
+//! them with `--registry-secrets`: `{"registry.lan": {"password": "…", "ca": "PEM"}}`.
+//! The logins are a marked block of config.toml, which then has mode 0600 and no diff.
+//! Apply a new login before you move the pause image to that registry.
+//!
 //! # Files
 //!
 //! - `/etc/containerd/config.toml` and the files it imports
-//! - `/etc/containerd/certs.d/REGISTRY/hosts.toml`, or below another `config_path`
-//! - `/etc/systemd/system/containerd.service.d/zz-bareplane-proxy.conf`
+//! - `/etc/containerd/certs.d/REGISTRY/hosts.toml` and `bareplane-ca.pem`, or below another `config_path`
+//! - `/etc/systemd/system/containerd.service.d/zz-bareplane-proxy.conf` and `zz-bareplane-limits.conf`
 //! - `/var/lib/bareplane/undo/runtime-config`: journals
 //!
 //! # Exit status
@@ -108,20 +118,21 @@
 // `release` detects the containerd version, and `config` computes the settings in effect for it. `checks`
 // judges them against `desired`; `evaluation` applies their edits to config.toml through `toml_text`, and the
 // `plan_apply` crate prints, applies or undoes the result. `verify` lets containerd confirm the new text, and
-// `service` checks and restarts the unit. `egress` writes the proxy and the mirrors, and `pull` gets a new pause
-// image.
+// `service` checks and restarts the unit. `managed_files` writes the unit's drop-ins and the registries' files, `logins`
+// their passwords, and `pull` gets a new pause image.
 mod checks;
 mod config;
 mod desired;
-mod egress;
 mod evaluation;
+mod logins;
+mod managed_files;
 mod pull;
 mod release;
 mod service;
 mod toml_text;
 mod verify;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
@@ -140,6 +151,8 @@ use crate::release::Release;
 
 const VERSION_HINT: &str =
     "set cluster.runtime.containerd in the platform document, or use --containerd-version";
+
+const MAX_SECRETS_BYTES: u64 = 16 << 20;
 
 const PULL_RULE: Rule = Rule::new(
     TOOL,
@@ -182,6 +195,9 @@ struct ConfigArgs {
     /// Version of containerd [default: the installed one]
     #[arg(long, value_name = "VERSION")]
     containerd_version: Option<Release>,
+    /// Passwords and CAs for cluster.registries, as JSON [default: keep those of the node]
+    #[arg(long, value_name = "FILE")]
+    registry_secrets: Option<PathBuf>,
     /// Verify the new configuration with containerd itself
     #[arg(long)]
     verify: bool,
@@ -254,17 +270,22 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
     let changed_paths = || report.desired_entries.iter().map(DesiredEntry::path);
     // The directory of a removed hosts.toml would hide the mirrors of `_default`.
     for directory in
-        changed_paths().filter(|path| path.ends_with(egress::HOSTS_FILE)).filter_map(Path::parent)
+        changed_paths().filter(|path| path.ends_with(managed_files::HOSTS_FILE)).filter_map(Path::parent)
     {
         let _ = initial_inspection.tree.resolve(directory).map(std::fs::remove_dir);
     }
     let mut final_inspection = options.inspect(&platform, release, None)?;
     // Any other failure could keep containerd from starting again.
-    let is_harmless =
-        |finding: &Finding| matches!(finding.check.as_str(), "release" | "registry-mirror" | "proxy");
+    let is_harmless = |finding: &Finding| {
+        matches!(
+            finding.check.as_str(),
+            "release" | "registry-mirror" | "registry-login" | "proxy" | "open-files"
+        )
+    };
     let can_start = final_inspection.evaluation.report.unfixable_failures().all(is_harmless);
     let needs_restart = || {
-        changed_paths().any(|path| !path.ends_with(egress::HOSTS_FILE))
+        changed_paths()
+            .any(|path| !path.ends_with(managed_files::HOSTS_FILE) && !path.ends_with(managed_files::CA_FILE))
             || service::restart_reason(&final_inspection.evaluation.files, &final_inspection.desired)
                 .is_some()
     };
@@ -272,7 +293,7 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
         && final_inspection.has_service
         && can_start
         && needs_restart()
-        && service::restart(changed_paths().any(|path| path == Path::new(egress::PROXY_FILE)), out)?
+        && service::restart(changed_paths().any(|path| path.starts_with(managed_files::DROP_IN_DIR)), out)?
             == Answer::No
     {
         return Ok(Answer::No);
@@ -327,7 +348,12 @@ impl ConfigArgs {
             plan_apply::recover(&tree, out)?;
         }
         let machine = Machine::tree(&self.target.root);
-        let desired_config = DesiredConfig::new(platform, host, release);
+        let mut desired_config = DesiredConfig::new(platform, host, release);
+        if let Some(path) = &self.registry_secrets {
+            let text = Input::File(path.clone()).read_text(MAX_SECRETS_BYTES)?;
+            desired_config.registry_secrets =
+                serde_json::from_str(&text).invalid("reading --registry-secrets")?;
+        }
         let mut evaluation =
             evaluation::inspect(&machine, host, &desired_config).context("looking at the machine")?;
         let should_verify = self.verify && evaluation::has_kubelet(host) && evaluation.edit_errors.is_empty();

@@ -1,14 +1,16 @@
 //! Makes sure that a node has a new pause image before its configuration names it. Without that image, no
 //! pod starts.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use cli::Context;
+use node::Machine;
 use process::RunOptions;
 
 use crate::desired::DesiredConfig;
-use crate::egress;
+use crate::managed_files;
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const CRI_ENDPOINT: &str = "--runtime-endpoint=unix:///run/containerd/containerd.sock";
@@ -40,14 +42,15 @@ pub(crate) fn failure(
         return Ok(None);
     }
     let staged = tempfile::tempdir().context("staging the mirrors")?;
-    for (name, text) in egress::hosts_files(desired) {
-        let directory = staged.path().join(name);
-        std::fs::create_dir(&directory)
-            .and_then(|()| std::fs::write(directory.join(egress::HOSTS_FILE), text.unwrap_or_default()))
+    let staged_dir = staged.path().to_string_lossy();
+    let certificates =
+        managed_files::certificates(&Machine::running(), desired, registry_dir).context("reading the CAs")?;
+    for (path, text) in managed_files::registry_files(desired, &certificates, &staged_dir) {
+        std::fs::create_dir_all(Path::new(&path).with_file_name(""))
+            .and_then(|()| std::fs::write(path, text))
             .context("staging the mirrors")?;
     }
-    let staged_dir = staged.path().to_string_lossy();
-    let hosts_dir = if desired.registry_mirrors.is_empty() { registry_dir } else { &staged_dir };
+    let hosts_dir = if desired.has_hosts_files() { &staged_dir } else { registry_dir };
     let mut args = vec!["--namespace=k8s.io", "images", "pull", "--hosts-dir", hosts_dir];
     // Since 2.0, ctr leaves the pull to the daemon, which has the old proxy.
     args.extend((desired.release.major >= 2).then_some("--local"));

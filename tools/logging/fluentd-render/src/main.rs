@@ -29,8 +29,9 @@
 //! es-setup(1): without its mapping, the labels `app` and `app.kubernetes.io/name` conflict.
 //!
 //! # Images
-//! For `bareplane` you build the image yourself: `--engine bareplane --file recipe` prints the build
-//! file. Without `--image` its name is `logging.image`, or `node-logs` in the first registry of the
+//! For `bareplane`, platform-images(1) builds the image. `--journal` also needs journalctl in it:
+//! `--engine bareplane --file recipe` prints such a build file.
+//! Without `--image` its name is `logging.image`, or `node-logs` in the first registry of the
 //! document. With `logging.image`, cluster-up(1) installs these manifests and the Secret.
 //!
 //! # Security

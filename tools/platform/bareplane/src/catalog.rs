@@ -106,6 +106,9 @@ pub(crate) fn command(name: &str) -> Result<Command> {
             ("apply" | "up" | "install" | "upgrade", _) => {
                 "`cluster-up apply platform.yaml` builds, changes and upgrades the platform".to_owned()
             }
+            ("get" | "describe" | "exec", _) => {
+                "use kubectl for that; `cluster-up apply --kubeconfig-out admin.conf platform.yaml` saves its login".to_owned()
+            }
             (_, Some(meant)) => format!("did you mean {meant}?"),
             (_, None) => format!("`bareplane help {}` searches by keyword", quoting::shell_word(name)),
         };

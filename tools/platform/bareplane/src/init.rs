@@ -17,6 +17,8 @@ use crate::init_pipeline::{self, PipelineArgs};
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
 const SECTIONS: &str = include_str!("../templates/sections.yaml");
 const UPKEEP: &str = include_str!("../templates/upkeep.yaml");
+const SCAN_POLICY: &str = include_str!("../templates/scan-policy.yaml");
+const SCAN_POLICY_FILE: &str = "scan-policy.yaml";
 const CI: &str = include_str!("../../../../tests/fixtures/examples/ci.yaml");
 /// The networks for pods and for services. The first pair that no host's network overlaps is used.
 const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
@@ -33,6 +35,7 @@ enum Document {
     Platform,
     Pipeline,
     Ci,
+    ScanPolicy,
 }
 
 #[derive(Debug, clap::Args)]
@@ -46,7 +49,7 @@ pub(crate) struct InitArgs {
     /// Name of the cluster or pipeline
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
-    /// Switch on add-ons, monitoring, logging, image updates, off-site backups and renewal, as in the guide to the whole platform
+    /// Switch on add-ons, monitoring, logging, image updates, off-site backups and renewal, and write a scan policy too
     #[arg(long)]
     full: bool,
     /// Hosts that become balancers, as ssh reaches them
@@ -114,6 +117,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         Document::Platform => ("platform.yaml", "cluster-up --plan"),
         Document::Pipeline => ("pipeline.yaml", "kafka-topics plan"),
         Document::Ci => ("ci.yaml", "ci-render --target gitlab --out .gitlab-ci.yml"),
+        Document::ScanPolicy => (SCAN_POLICY_FILE, "img-scan IMAGE | scan-gate"),
     };
     let path = args.out.clone().unwrap_or_else(|| default_path.into());
     let context = format!("writing {}", path.display());
@@ -152,12 +156,17 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         }
         Document::Pipeline => init_pipeline::render(&args.name, &args.pipeline)?,
         Document::Ci => CI.to_owned(),
+        Document::ScanPolicy => SCAN_POLICY.to_owned(),
     };
     if path.as_os_str() == "-" {
         out.write(text.as_bytes())?;
     } else {
-        let file = OpenOptions::new().write(true).create_new(true).open(&path);
-        file.and_then(|mut file| file.write_all(text.as_bytes())).context(context)?;
+        create_file(&path, &text)?;
+        let policy = path.with_file_name(SCAN_POLICY_FILE);
+        if args.full && !policy.exists() {
+            create_file(&policy, SCAN_POLICY)?;
+            cli::info(format!("wrote {}, for image-pipeline", policy.display()));
+        }
         let path = quoting::shell_word(&path.display().to_string());
         let review =
             if args.control_plane.is_empty() && args.pipeline.url.is_none() { "edit" } else { "read" };
@@ -168,6 +177,11 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         }
     }
     Ok(Answer::Yes)
+}
+
+fn create_file(path: &Path, text: &str) -> Result<()> {
+    let file = OpenOptions::new().write(true).create_new(true).open(path);
+    file.and_then(|mut file| file.write_all(text.as_bytes())).context(format!("writing {}", path.display()))
 }
 
 /// Returns the entries of `defaults.ssh` with which other commands log in as `init` did.

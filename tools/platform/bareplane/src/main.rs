@@ -25,8 +25,8 @@
 //! ```
 //!
 //! # Init
-//! `init` writes a commented `platform.yaml`, `pipeline.yaml` or `ci.yaml`, and never replaces a file. Given
-//! hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
+//! `init` writes a commented `platform.yaml`, `pipeline.yaml`, `ci.yaml` or `scan-policy.yaml`, and never replaces a file.
+//! Given hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
 //! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.
 //! It also writes how it logged in: by which name, as which user, with which ssh configuration, and whether sudo
 //! is needed. So cluster-up(1) needs no option.
@@ -34,7 +34,7 @@
 //! `init pipeline --url` reads the tables of a database. It writes the steps that copy each to an Iceberg table, and count
 //! its new and changed rows by the hour. It chooses each cursor by the names of the columns: check them.
 //!
-//! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2, which upstream supports together. Bareplane's
+//! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2.3, which upstream supports together. Bareplane's
 //! own tests run Kubernetes 1.33.4 and 1.34.3. With `--full` the optional sections are in effect, not comments.
 //!
 //! # Status

@@ -11,12 +11,16 @@ cluster:
   # see https://kubernetes.io/releases/
   # @tested@.
   kubernetes: "1.36.3"
+  # containerd 2.3 has long-term support. Its package would give containers only 1024 open files.
+  runtime: {containerd: "2.3"}
+  max_open_files: 524288
   # The pod network. For another one, write `other_cni` instead.
   cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
   # A silent node loses its traffic after 20 s, and its pods 30 s later. `standard` waits 50 s, then 5 minutes.
   failover: fast
 # @upkeep@
 #  registry_mirrors: {docker.io: ["https://mirror.lan"]}
+#  node_groups: [{select: "name=w3", labels: {disk: ssd}, taints: ["dedicated=db:NoSchedule"]}]
 
 network:
   # The networks of the hosts.

@@ -37,9 +37,9 @@ logging:
   image: registry.lan/node-logs:@release@
   shipper: {user: shipper, password: "file:/etc/bareplane/shipper.password"}
 
-# A job in the cluster that commits new image tags to endpoints.charts.
+# A job in the cluster that commits new image tags to endpoints.charts. platform-images builds its image.
 image_updates:
-  image: registry.lan/bareplane-ci:@release@
+  image: registry.lan/image-update:@release@
   schedule: "* * * * *"
   images:
     - {name: registry.lan/shop/basket, file: basket/values.yaml, constraint: "^1"}

@@ -11,13 +11,14 @@ use crate::rules::version_numbers;
 /// A check of a valid document, with the part of cluster-up that would fail.
 type SetupCheck = (&'static str, fn(&Validator));
 
-pub(super) const SETUP_CHECKS: [SetupCheck; 6] = [
+pub(super) const SETUP_CHECKS: [SetupCheck; 7] = [
     ("packages", |validator| validator.check_containerd()),
     ("balancers", |validator| validator.check_balancer_ports()),
     ("init", |validator| validator.check_common_endpoint()),
     ("init", |validator| validator.check_control_plane()),
     ("init", |validator| validator.check_node_families(true)),
     ("join", |validator| validator.check_node_families(false)),
+    ("updates", |validator| validator.check_update_schedule()),
 ];
 
 impl Validator<'_> {
@@ -112,6 +113,21 @@ impl Validator<'_> {
                 let message = format!("port {port} is used by {program} on {}", host.name);
                 self.report(format!("load_balancing.{key}"), message);
             }
+        }
+    }
+
+    fn check_update_schedule(&self) {
+        if self
+            .platform
+            .image_updates
+            .as_ref()
+            .is_some_and(|updates| !super::cron::is_schedule(&updates.schedule))
+        {
+            self.report_with_hint(
+                "image_updates.schedule",
+                "Kubernetes would refuse this schedule",
+                "write minute, hour, day, month and weekday (0 to 6), such as \"*/5 * * * *\"",
+            );
         }
     }
 

@@ -32,19 +32,26 @@ impl Validator<'_> {
         if has_external_etcd && !cluster.etcd.flags.is_empty() {
             self.report("cluster.etcd.flags", "etcd has its own hosts, where kubeadm does not configure it");
         }
-        let kubelet = [
+        self.check_managed("kubelet", &cluster.kubelet.flags, &[("max-pods", "cluster.max_pods")]);
+        self.check_kubelet_flags("kubelet", &cluster.kubelet.flags);
+        for (index, group) in cluster.node_groups.iter().enumerate() {
+            self.check_kubelet_flags(&format!("node_groups[{index}].kubelet"), &group.kubelet.flags);
+        }
+    }
+
+    fn check_kubelet_flags(&self, section: &str, flags: &Flags) {
+        let managed = [
             ("node-ip", "hosts[].ip"),
             ("hostname-override", "hosts[].name"),
-            ("max-pods", "cluster.max_pods"),
             ("cluster-domain", "network.dns_domain"),
             ("fail-swap-on", "cluster.swap"),
         ];
-        self.check_managed("kubelet", &cluster.kubelet.flags, &kubelet);
+        self.check_managed(section, flags, &managed);
         // kubeadm writes these flags unquoted into one variable, which systemd splits into words.
         let breaks_word = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\');
-        for (name, _) in cluster.kubelet.flags.iter().filter(|(_, value)| value.contains(breaks_word)) {
+        for (name, _) in flags.iter().filter(|(_, value)| value.contains(breaks_word)) {
             self.report(
-                format!("cluster.kubelet.flags.{name}"),
+                format!("cluster.{section}.flags.{name}"),
                 "the value of a kubelet flag cannot contain blanks, quotes or backslashes",
             );
         }

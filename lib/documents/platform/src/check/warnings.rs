@@ -12,13 +12,14 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_servers_fit();
     validator.check_balancers_share_a_segment();
     validator.check_tag_rules();
+    validator.check_node_groups();
     problems.into_sorted()
 }
 
 impl Validator<'_> {
     /// The operators of Kafka and Elasticsearch let one server be away at a time, and a local volume cannot move.
     fn check_servers_fit(&self) {
-        let (addons, workers) = (&self.platform.addons, self.platform.with_role(Role::Worker).count());
+        let (addons, workers) = (&self.platform.addons, self.platform.untainted_worker_count());
         let has_local_path = self.platform.built_in_addon("local-path").is_some();
         for (index, addon) in addons.iter().enumerate() {
             if !addon.catalog_entry().is_some_and(|entry| matches!(entry.source, Source::Operator(_))) {
@@ -65,6 +66,19 @@ impl Validator<'_> {
                         "put all balancers on one segment, or name your own balancer in network.api_endpoint",
                     );
                 }
+            }
+        }
+    }
+
+    fn check_node_groups(&self) {
+        let platform = self.platform;
+        for (index, group) in platform.cluster.node_groups.iter().enumerate() {
+            if !platform.hosts.iter().any(|host| platform.is_in_group(host, group)) {
+                self.report_with_hint(
+                    format!("cluster.node_groups[{index}].select"),
+                    "it matches no node",
+                    "select by name, role, or a key of hosts[].labels",
+                );
             }
         }
     }

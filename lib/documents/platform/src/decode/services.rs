@@ -52,6 +52,21 @@ pub(super) fn decode_logins(field: &Field) -> Option<Logins> {
     Some(logins)
 }
 
+pub(super) fn decode_registries(field: &Field) -> Option<Logins> {
+    let mut registries = Logins::new();
+    for (registry, value) in field.entries()? {
+        if !rules::is_authority(registry, true) {
+            value.report("a registry is HOST or HOST:PORT, such as registry.lan:5000");
+        } else if let Some(login) = decode_login(&value) {
+            if login.token.is_some() && login.user.is_none() {
+                value.report("a registry's token needs a user");
+            }
+            registries.insert(registry.to_owned(), login);
+        }
+    }
+    Some(registries)
+}
+
 fn decode_login(field: &Field) -> Option<Login> {
     let mut keys = field.mapping()?;
     let login = Login {

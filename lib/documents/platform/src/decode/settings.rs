@@ -66,7 +66,7 @@ fn decode_flags(field: &Field) -> Option<Flags> {
 }
 
 /// Reads one line of text. A number or boolean is taken as it is written.
-fn scalar_line(field: &Field) -> Option<String> {
+pub(super) fn scalar_line(field: &Field) -> Option<String> {
     let text = match field.value() {
         Value::Number(number) => number.clone(),
         Value::Boolean(boolean) => boolean.to_string(),

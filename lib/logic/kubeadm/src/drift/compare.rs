@@ -86,7 +86,13 @@ impl NodeChecker<'_> {
                     continue;
                 }
                 (Source::Membership, Some(actual)) => membership_differences(desired, section, actual),
-                (_, Some(actual)) => setting_differences(source, section, actual, desired, baseline),
+                (_, Some(actual)) => {
+                    let mut differences = setting_differences(source, section, actual, desired, baseline);
+                    if access.is_live() {
+                        desired.drop_kubeadm_defaults(node, source, &mut differences);
+                    }
+                    differences
+                }
                 (_, None) => {
                     let is_file = !source.is_in_api() && source != Source::Options;
                     let existed_at_setup =

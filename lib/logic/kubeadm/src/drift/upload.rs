@@ -45,7 +45,11 @@ impl DesiredSettings {
         kept.extend(uploaded.implied.clone());
         let mut current = observed.sections.remove(&Source::UploadedConfig).unwrap_or_default();
         current.retain(|name, _| !uploaded.explicit.contains_key(name));
-        Ok(lost_settings(current, &kept))
+        let mut lost = lost_settings(current, &kept);
+        if scope.is_live() {
+            self.drop_kubeadm_defaults(node, Source::UploadedConfig, &mut lost);
+        }
+        Ok(lost)
     }
 }
 

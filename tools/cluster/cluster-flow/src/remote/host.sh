@@ -17,6 +17,7 @@ state() {
   [ ! -e $journal ] || grep -q '"is_finished": *true' $journal || roll=true
   for name in monitoring logging renewal; do [ ! -e /etc/systemd/system/multi-user.target.d/50-bareplane-$name.conf ] || sections+=" $name"; done
   [ ! -e /etc/bareplane/agents/backup.json ] || sections+=" offsite"
+  [ ! -e $STATE/node-groups ] || sections+=" groups"
   for name in "$STATE"/addons/*; do
     case ${name##*/} in image-updates) sections+=" updates" ;; bareplane-logs) sections+=" logging" ;; *) sections+=" addons" ;; esac
   done

@@ -2,6 +2,7 @@
 
 mod decisions;
 mod hosts;
+mod keys;
 mod operations;
 mod site;
 

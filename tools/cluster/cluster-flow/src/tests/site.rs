@@ -30,6 +30,8 @@ pub(super) struct Site {
     pub(super) responses: Vec<(String, Response)>,
     /// A line `HOST: COMMAND` for each command; the operator's machine is `local`.
     pub(super) log: Vec<String>,
+    /// If set, collects the operator's command lines, and the files that they name except for the document.
+    pub(super) transcript: Option<String>,
     documents: BTreeMap<String, Rc<Platform>>,
 }
 
@@ -59,6 +61,11 @@ impl Site {
 
     /// Runs any program of the operator's machine but `node-roll apply`.
     pub(super) fn run(&mut self, words: &[&str]) -> Response {
+        if let Some(transcript) = &mut self.transcript {
+            *transcript += &words.join(" ");
+            let files = words.iter().filter_map(|word| fs::read_to_string(word).ok());
+            transcript.extend(files.filter(|text| !text.contains("node_cidrs")));
+        }
         if words[0] == "ssh-fan" {
             return self.ssh_fan(words);
         }
@@ -188,8 +195,10 @@ impl Site {
         };
         words[0] = file_name(words[0]);
         let files = &self.cluster.host(host).files;
-        let paths =
-            words.iter().filter_map(|word| word.rsplit('=').next()).filter(|path| path.starts_with("/run/"));
+        let paths = words
+            .iter()
+            .filter_map(|word| word.rsplit('=').next())
+            .filter(|path| path.starts_with("/run/") && !path.ends_with("/agents"));
         for path in paths
             .chain([program])
             .filter(|path| path.starts_with('/') && Some(*path) != option(line, "--out"))

@@ -5,7 +5,7 @@ use records::{Severity, Status};
 use super::{Checker, Edit, quoted};
 use crate::config::{Config, IMAGES_PLUGIN, Node};
 use crate::desired::{PauseImage, upstream_pause_image};
-use crate::egress::DEFAULT_REGISTRY_DIR;
+use crate::managed_files::DEFAULT_REGISTRY_DIR;
 use crate::release::Release;
 
 pub(super) const SANDBOX_KEYS: [&str; 2] = ["pinned_images", "sandbox"];
@@ -120,7 +120,7 @@ pub(super) fn registry_dir(config: &Config) -> &str {
 /// Checks that containerd reads the hosts.toml files of `cluster.registry_mirrors`.
 pub(super) fn check_mirror_path(checker: &mut Checker) {
     const CHECK: &str = "registry-mirror";
-    if checker.desired.registry_mirrors.is_empty() {
+    if !checker.desired.has_hosts_files() {
         return;
     }
     let (section, directory) = (checker.config.cri(IMAGES_PLUGIN), registry_dir(checker.config));

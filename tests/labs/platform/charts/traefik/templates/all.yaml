@@ -30,6 +30,7 @@ spec:
   template:
     metadata: {labels: {app: traefik}}
     spec:
+      tolerations: {{ toJson .Values.tolerations }}
       priorityClassName: "{{ .Values.priorityClassName }}"
       {{- if $file.enabled }}
       volumes: [{name: dynamic, configMap: {name: traefik-file-provider}}]

@@ -7,10 +7,10 @@ use std::rc::Rc;
 use platform::Addon;
 use serde_json::Value;
 
-use super::Up;
 use super::catalog::Renderer;
 use super::sections::read_login_files;
 use super::sources::{Download, cluster_download};
+use super::{Up, images};
 use crate::hosts::Hosts;
 use crate::local::check_writable;
 use crate::options::option;
@@ -62,15 +62,49 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
         downloads = files;
     }
     let stage_one = |addon: &Addon| {
+        let files = (!addon.remove).then(|| stage_files(run, addon, &downloads)).transpose()?;
+        if images::has_own_registries(run.platform()) && (run.is_plan() || !run.is_running()) {
+            look_up_images(run, addon, files.as_deref().unwrap_or_default())?;
+        }
         Ok(StagedAddon {
             name: addon.name.clone(),
             namespace: addon.namespace.clone().unwrap_or_else(|| "default".into()),
             timeout_s: addon.timeout_s,
-            files: (!addon.remove).then(|| stage_files(run, addon, &downloads)).transpose()?,
+            files,
             may_need_helm: addon.chart.is_some() || addon.remove,
         })
     };
     addons.iter().map(stage_one).collect()
+}
+
+fn look_up_images(run: &mut Run, addon: &Addon, files: &[HostFile]) -> Outcome {
+    let origin = format!("the add-on {}", addon.name);
+    let manifest = match &files.iter().map(|file| run.local_path(file)).collect::<Vec<_>>()[..] {
+        [manifest] if addon.chart.is_none() => fs::read_to_string(manifest).unwrap_or_default(),
+        [values, chart] => {
+            let version = &run.platform().cluster.kubernetes;
+            let command = [
+                "helm",
+                "template",
+                &addon.name,
+                chart,
+                "--skip-tests",
+                "--values",
+                values,
+                "--kube-version",
+                version,
+            ];
+            let reply = run.local_silently(&command, None)?;
+            if reply.status != 0 {
+                run.report.message(format!(
+                    "the images of {origin} are not checked: its chart does not render without a cluster"
+                ));
+            }
+            reply.text
+        }
+        _ => return Ok(()),
+    };
+    images::look_up_own(run, &origin, &images::of_manifest(&manifest))
 }
 
 /// The seed installs charts with a copy of the operator's helm.

@@ -103,6 +103,13 @@ impl Renderer<'_> {
         let mut values = json!({"deployment": {"kind": "DaemonSet"}, "global": {"checkNewVersion": false},
             "service": {"spec": {"type": "NodePort"}}, "providers": {"kubernetesIngress": ingress}});
         values["resources"] = reserved("250m");
+        // The balancers send requests to every worker.
+        let taints = self.platform.cluster.node_groups.iter().flat_map(|group| &group.taints);
+        let taints = taints.filter(|taint| taint.key != "node-role.kubernetes.io/control-plane");
+        let tolerations: Vec<_> = taints.map(platform::Taint::to_json).collect();
+        if !tolerations.is_empty() {
+            values["tolerations"] = tolerations.into();
+        }
         for (port, name) in [("web", "http"), ("websecure", "https")] {
             let Some(listener) = self.listener(name) else { continue };
             // A pod that is replaced serves until every kube-proxy has dropped it.

@@ -1,6 +1,6 @@
 //! The values that `cluster.failover: fast` adds to the charts of the catalog.
 
-use platform::{Platform, Role};
+use platform::Platform;
 use serde_json::{Value, json};
 
 const RETRY_MIDDLEWARE: &str = "bareplane-retry";
@@ -52,7 +52,7 @@ fn requests(cpu: &str, memory: &str) -> Value {
 fn argocd(platform: &Platform) -> Value {
     let small = requests("10m", "64Mi");
     let mut replicated = requests("50m", "128Mi");
-    replicated["replicas"] = platform.with_role(Role::Worker).count().clamp(1, 2).into();
+    replicated["replicas"] = platform.untainted_worker_count().clamp(1, 2).into();
     // The chart adds the selector.
     replicated["topologySpreadConstraints"] = json!([{"maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
         "whenUnsatisfiable": "DoNotSchedule", "nodeTaintsPolicy": "Honor", "matchLabelKeys": ["pod-template-hash"]}]);

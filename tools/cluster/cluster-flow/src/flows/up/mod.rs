@@ -8,6 +8,7 @@ mod calico;
 mod catalog;
 mod comparison;
 mod failover;
+mod images;
 mod kubeadm;
 mod machines;
 mod parts;

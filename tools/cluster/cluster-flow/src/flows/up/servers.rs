@@ -1,6 +1,4 @@
-//! Tries the logins of the document, and looks up its images, before any host changes.
-
-use std::net::IpAddr;
+//! Tries the logins of the document before any host changes.
 
 use platform::Login;
 use serde_json::Value;
@@ -31,43 +29,6 @@ pub(super) fn try_plan(run: &mut Run, up: &Up, server: &str, plan: &[&str]) -> O
     Ok(())
 }
 
-/// Warns if the registry lacks the image of a key. The nodes may still have it from elsewhere.
-pub(super) fn look_up_image(run: &mut Run, key: &str, image: &str) -> Outcome {
-    let registry = image.split('/').next().unwrap_or_default();
-    let registries = &run.platform().endpoints.registries;
-    let login =
-        run.platform().logins.get("registry").filter(|_| registries.iter().any(|known| known == registry));
-    let login = login.cloned().unwrap_or_default();
-    // Among several registries, the owner of the password is unknown.
-    let credentials = login.user.as_ref().zip(login.secret()).filter(|_| registries.len() == 1);
-    // Like containerd, expect no TLS on loopback.
-    let is_loopback = |(host, _): (&str, u16)| {
-        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
-    };
-    let command = [
-        words(&["tag-watch", "--strategy=digest", "--timeout=10s", "--tries=1", image]),
-        option("login", credentials.map(|(user, secret)| format!("{user}@{registry}={secret}"))),
-        option("ca-file", login.ca_file.clone()),
-        option("plain-http", platform::host_and_port(registry).is_some_and(is_loopback).then_some(registry)),
-    ];
-    match error_code(run, &[], &command.concat())?.as_deref() {
-        None => {}
-        Some("not_found" | "no_match") => {
-            run.warn(
-                registry,
-                "image",
-                format!("it has no image {image}"),
-                format!("build and push it, or correct {key}"),
-            );
-        }
-        Some("auth") if credentials.is_some() => {
-            run.warn(registry, "server-login", "it refuses the login", "correct logins.registry");
-        }
-        Some(reason) => run.report.message(format!("{key} is not checked: {reason}")),
-    }
-    Ok(())
-}
-
 /// Warns if the Git server refuses the login of the charts. The branch may not exist yet.
 pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
     let login: Login = run.platform().logins.get("charts").cloned().unwrap_or_default();
@@ -92,7 +53,7 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
 }
 
 /// Runs a command of the optional area `delivery`. Returns the code of its failure, or else a description.
-fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> Outcome<Option<String>> {
+pub(super) fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> Outcome<Option<String>> {
     if run.system.find(&command[0]).is_none() {
         return Ok(Some(format!("{} is not installed", command[0])));
     }

@@ -2,7 +2,7 @@
 
 use platform::Role;
 
-use crate::flows::up::{Up, kubeadm};
+use crate::flows::up::{Up, images, kubeadm};
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
@@ -25,7 +25,10 @@ impl Part<Up> for Init {
         run.seed().new_nodes().selected()
     }
 
-    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+    fn preflight(&self, run: &mut Run, _: &mut Up, hosts: &Hosts) -> Outcome {
+        if run.is_plan() || !hosts.is_empty() {
+            images::look_up_own(run, "cluster.kubernetes", &images::of_kubernetes(run.platform()))?;
+        }
         Ok(())
     }
 

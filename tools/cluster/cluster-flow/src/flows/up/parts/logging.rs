@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::flows::up::addon_files::StagedAddon;
-use crate::flows::up::{Up, catalog, sections, servers};
+use crate::flows::up::{Up, catalog, images, sections, servers};
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
 use crate::remote::{HostFile, Remote};
@@ -70,7 +70,7 @@ impl Part<Up> for Logging {
             if !run.findings.has_local_failure() {
                 if let Some(image) = &settings.image {
                     manifest = Some(render_daemon_set(run)?);
-                    servers::look_up_image(run, "logging.image", image)?;
+                    images::look_up(run, "logging.image", image)?;
                 }
                 for (server, tool, args) in server_documents(run, &settings)? {
                     let plan: Vec<_> =

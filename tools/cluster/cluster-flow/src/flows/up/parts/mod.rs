@@ -4,6 +4,7 @@ mod addons;
 mod backup;
 mod balancers;
 mod commands;
+mod groups;
 mod hosts;
 mod init;
 mod join;
@@ -47,6 +48,7 @@ const PARTS: &Parts<Up> = &[
     &reconfigure::Reconfigure,
     &init::Init,
     &join::Join,
+    &groups::Groups,
     &network::Network,
     &backup::BackupTimer,
     &renewal::Renewal,

@@ -4,7 +4,7 @@ use platform::Addon;
 
 use super::Upgrade;
 use crate::flows::up::addon_files::{self, StagedAddon};
-use crate::flows::up::{Up, calico};
+use crate::flows::up::{Up, calico, images};
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
 use crate::remote::{Remote, SHARED_DIR};
@@ -34,6 +34,12 @@ impl Part<Up> for Network {
     fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<StagedAddon>> {
         if !up.selects(&Upgrade) {
             calico::compare_versions(run, up)?;
+        }
+        if let Some(manifest) =
+            up.sources.calico_manifest.as_ref().filter(|_| images::has_own_registries(run.platform()))
+        {
+            let text = std::fs::read_to_string(run.local_path(manifest)).unwrap_or_default();
+            images::look_up_own(run, "cluster.cni", &images::of_manifest(&text))?;
         }
         let addons = plugin_addons(run);
         if addons.is_empty() && up.sources.calico.path().is_none() {

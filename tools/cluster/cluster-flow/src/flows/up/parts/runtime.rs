@@ -1,11 +1,12 @@
 //! The part `runtime`: containerd's settings. Nodes that have joined change in a roll.
 
 use records::Change;
+use serde_json::{Map, json};
 
-use crate::flows::up::Up;
+use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
-use crate::remote::Remote;
+use crate::remote::{Arg, Remote};
 use crate::reply::{HostFinding, Hosted};
 use crate::roll::Roll;
 use crate::run::{Outcome, Run, Verb};
@@ -15,8 +16,9 @@ const ROLL: &str = "runtime";
 pub(in crate::flows::up) struct Runtime;
 
 impl Part<Up> for Runtime {
-    /// The settings depend on the containerd that earlier parts install, so they are compared only in this part's turn.
-    type Checked = ();
+    /// The argument with the registries' passwords and CAs, if there are any. The settings depend on the containerd that
+    /// earlier parts install, so they are compared only in this part's turn.
+    type Checked = Option<Arg>;
 
     fn name(&self) -> &'static str {
         "runtime"
@@ -30,24 +32,46 @@ impl Part<Up> for Runtime {
         run.selected().nodes()
     }
 
-    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
-        Ok(())
+    fn preflight(&self, run: &mut Run, _: &mut Up, _: &Hosts) -> Outcome<Option<Arg>> {
+        let mut secrets = Map::new();
+        for (registry, login) in run.platform().cluster.registries.clone() {
+            if let Some([password, ca]) = run.or_local_problem(sections::read_login_files(&login)) {
+                if login.ca_file.is_some()
+                    && (!ca.contains("BEGIN CERTIFICATE") || ca.contains("PRIVATE KEY"))
+                {
+                    run.add_local_problem(format!(
+                        "the ca_file of {registry} must have certificates as PEM text, and no key"
+                    ));
+                }
+                secrets.insert(registry, json!({"password": password, "ca": ca}));
+            }
+        }
+        if secrets.is_empty() {
+            return Ok(None);
+        }
+        let file = run.stage("registries.json", json!(secrets).to_string())?;
+        Ok(Some(Arg::File("--registry-secrets=", file)))
     }
 
-    fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        run.step(&hosts.new_nodes(), &plan_command())?;
-        let pending = Pending::read(run, hosts)?;
+    fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Option<Arg>) -> Outcome {
+        let plan = Remote::command("runtime-config", Verb::Plan).for_host().args(secrets);
+        run.step(&hosts.new_nodes(), &plan)?;
+        let pending = Pending::read(run, hosts, &plan)?;
         run.findings.is_unresolved |= up.has_unfinished_roll(ROLL);
         run.report_unresolved(&pending.changes);
         run.report_unresolved(&pending.restarts);
         Ok(())
     }
 
-    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        let apply =
-            Remote::command("runtime-config", Verb::Apply).arg("--restart").for_host().tolerating_findings();
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Option<Arg>) -> Outcome {
+        let plan = Remote::command("runtime-config", Verb::Plan).for_host().args(secrets.clone());
+        let apply = Remote::command("runtime-config", Verb::Apply)
+            .arg("--restart")
+            .for_host()
+            .args(secrets)
+            .tolerating_findings();
         run.step(&hosts.new_nodes(), &apply)?;
-        let Pending { changes, restarts, blocked } = Pending::read(run, hosts)?;
+        let Pending { changes, restarts, blocked } = Pending::read(run, hosts, &plan)?;
         let due = hosts.named(changes.iter().map(Hosted::host).chain(restarts.iter().map(Hosted::host)));
         for name in due.named(blocked.names()).names() {
             run.report
@@ -58,16 +82,12 @@ impl Part<Up> for Runtime {
             return Ok(());
         }
         // Containers keep running while containerd restarts. So no drain is needed, and the only control plane stays up.
-        let check = format!("{} >/dev/null", run.check_line(&plan_command()));
+        let check = format!("{} >/dev/null", run.check_line(&plan));
         run.roll_or_abort(
             &due,
             &Roll::new(ROLL, apply).options(&["--allow-downtime", "--check", &check, "--recheck"]),
         )
     }
-}
-
-fn plan_command() -> Remote {
-    Remote::command("runtime-config", Verb::Plan).for_host()
 }
 
 /// The plans of the joined nodes.
@@ -81,8 +101,8 @@ struct Pending {
 
 impl Pending {
     /// Prints the findings that a restart does not resolve.
-    fn read(run: &mut Run, hosts: &Hosts) -> Outcome<Self> {
-        let reply = run.query(&hosts.joined(), &plan_command())?;
+    fn read(run: &mut Run, hosts: &Hosts, plan: &Remote) -> Outcome<Self> {
+        let reply = run.query(&hosts.joined(), plan)?;
         let (restarts, findings): (Vec<_>, Vec<_>) =
             reply.findings()?.into_iter().partition(|finding| finding.check == "restart");
         let blocked = hosts.named(findings.iter().filter(|finding| finding.is_failing()).map(Hosted::host));

@@ -5,7 +5,7 @@ use platform::Platform;
 use serde_json::{Map, Value, json};
 
 use crate::flows::up::addon_files::StagedAddon;
-use crate::flows::up::{Up, sections, servers};
+use crate::flows::up::{Up, images, sections, servers};
 use crate::hosts::Hosts;
 use crate::part::Part;
 use crate::run::{Outcome, Run, Verb};
@@ -35,7 +35,7 @@ impl Part<Up> for Updates {
         let job = run.platform().image_updates.as_ref().map(|_| update_job(run.platform()));
         let manifest = job.and_then(|job| run.or_local_problem(job)).map(|job| format!("{job:#}\n"));
         if let Some(updates) = run.platform().image_updates.clone().filter(|_| manifest.is_some()) {
-            servers::look_up_image(run, "image_updates.image", &updates.image)?;
+            images::look_up(run, "image_updates.image", &updates.image)?;
             servers::try_charts_login(run, &updates.branch)?;
         }
         StagedAddon::rendered(run, ADDON, NAMESPACE, TIMEOUT_S, manifest)

@@ -1,6 +1,7 @@
-//! Checks the files that decide how containerd reaches registries: the proxy's drop-in, and the mirrors'
-//! hosts.toml. Only files that begin with [`HEADER`] are replaced or removed.
+//! Checks containerd's files beside config.toml: the drop-ins of its unit, and the registries' hosts.toml and CAs. Only
+//! files that begin with [`HEADER`] are replaced or removed.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use file_transaction::{DesiredEntry, InspectionReport};
@@ -10,11 +11,24 @@ use crate::desired::DesiredConfig;
 use crate::toml_text::quoted;
 
 const HEADER: &str = "# Written by runtime-config: change the platform document instead.\n";
-const DROP_IN_DIR: &str = "/etc/systemd/system/containerd.service.d";
+pub(crate) const DROP_IN_DIR: &str = "/etc/systemd/system/containerd.service.d";
 /// systemd reads drop-ins in the order of their names, and the last assignment wins.
 pub(crate) const PROXY_FILE: &str = "/etc/systemd/system/containerd.service.d/zz-bareplane-proxy.conf";
 pub(crate) const DEFAULT_REGISTRY_DIR: &str = "/etc/containerd/certs.d";
 pub(crate) const HOSTS_FILE: &str = "hosts.toml";
+pub(crate) const CA_FILE: &str = "bareplane-ca.pem";
+pub(crate) const LIMITS_FILE: &str = "/etc/systemd/system/containerd.service.d/zz-bareplane-limits.conf";
+pub(crate) const SECRETS_FIX: &str = "run cluster-up, or use --registry-secrets";
+
+/// Containers inherit the limit. Since containerd 2.0 its unit sets none, which leaves systemd's soft limit of 1024.
+pub(crate) fn check_open_files(
+    machine: &Machine,
+    desired: &DesiredConfig,
+    report: &mut InspectionReport,
+) -> node::Result<()> {
+    let text = desired.max_open_files.map(|limit| format!("{HEADER}[Service]\nLimitNOFILE={limit}\n"));
+    check_file(machine, "open-files", LIMITS_FILE, text, report)
+}
 
 pub(crate) fn check_proxy(
     machine: &Machine,
@@ -47,35 +61,75 @@ pub(crate) fn check_mirrors(
     directory: &str,
     report: &mut InspectionReport,
 ) -> node::Result<()> {
-    let mut files = hosts_files(desired);
+    let certificates = certificates(machine, desired, directory)?;
+    for registry in desired.registries_with_ca().filter(|registry| !certificates.contains_key(registry)) {
+        report
+            .fail("registry-mirror", format!("the CA of {registry} is neither here nor given"))
+            .fix(SECRETS_FIX);
+    }
+    let mut files = BTreeMap::new();
     for name in machine.list_directory(directory) {
-        if !files.iter().any(|(wanted, _)| *wanted == name) {
-            files.push((name, None));
-        }
+        files.extend([HOSTS_FILE, CA_FILE].map(|file| (format!("{directory}/{name}/{file}"), None)));
     }
-    for (name, text) in files {
-        check_file(machine, "registry-mirror", &format!("{directory}/{name}/{HOSTS_FILE}"), text, report)?;
-    }
-    Ok(())
+    files.extend(
+        registry_files(desired, &certificates, directory).into_iter().map(|(path, text)| (path, Some(text))),
+    );
+    files.into_iter().try_for_each(|(path, text)| check_file(machine, "registry-mirror", &path, text, report))
 }
 
-/// Returns the directory name and the hosts.toml of each registry that has mirrors. Without a `server`,
+/// Returns the text of each registry's CA file: that which was given, or else the node's.
+pub(crate) fn certificates<'a>(
+    machine: &Machine,
+    desired: &'a DesiredConfig,
+    directory: &str,
+) -> node::Result<BTreeMap<&'a str, String>> {
+    let mut certificates = BTreeMap::new();
+    for registry in desired.registries_with_ca() {
+        let text = match desired.registry_secret(registry, "ca") {
+            Some(pem) => Some(format!("{HEADER}{}", pem.trim_start_matches('\u{feff}'))),
+            None => machine.read_text(&format!("{directory}/{registry}/{CA_FILE}"))?,
+        };
+        certificates.extend(text.map(|text| (registry, text)));
+    }
+    Ok(certificates)
+}
+
+/// Returns the paths and texts of the files for each registry that has mirrors or a CA. Without a `server`,
 /// containerd tries the registry itself last.
-pub(crate) fn hosts_files(desired: &DesiredConfig) -> Vec<(String, Option<String>)> {
-    let file = |(registry, urls): (&String, &Vec<String>)| {
+pub(crate) fn registry_files(
+    desired: &DesiredConfig,
+    certificates: &BTreeMap<&str, String>,
+    directory: &str,
+) -> BTreeMap<String, String> {
+    let ca_path = |host: &str| format!("{directory}/{host}/{CA_FILE}");
+    let ca_line =
+        |host: &str| certificates.contains_key(host).then(|| format!("ca = {}\n", quoted(&ca_path(host))));
+    let mirrors = &desired.registry_mirrors;
+    let mut files: BTreeMap<_, _> =
+        certificates.iter().map(|(host, text)| (ca_path(host), text.clone())).collect();
+    for registry in mirrors.keys().map(String::as_str).chain(certificates.keys().copied()) {
+        // A registry's own directory hides `_default`.
+        let urls = mirrors.get(registry).or(mirrors.get("*")).map_or(&[][..], Vec::as_slice);
         let mut text = HEADER.to_owned();
+        text.extend(ca_line(registry));
+        if urls.is_empty() {
+            // containerd 1.x ignores a file without this table.
+            text.push_str("[host]\n");
+        }
         for (index, url) in urls.iter().enumerate().filter(|(index, url)| !urls[..*index].contains(url)) {
             let separator = if index == 0 { "" } else { "\n" };
             let _ =
                 writeln!(text, "{separator}[host.{}]\ncapabilities = [\"pull\", \"resolve\"]", quoted(url));
+            text.extend(url.split('/').nth(2).and_then(ca_line));
             // Otherwise containerd appends /v2 to a path such as Harbor's /v2/PROJECT.
             if url.split('/').skip(3).any(|segment| segment == "v2") {
                 text.push_str("override_path = true\n");
             }
         }
-        (if registry == "*" { "_default".to_owned() } else { registry.clone() }, Some(text))
-    };
-    desired.registry_mirrors.iter().map(file).collect()
+        let name = if registry == "*" { "_default" } else { registry };
+        files.insert(format!("{directory}/{name}/{HOSTS_FILE}"), text);
+    }
+    files
 }
 
 fn check_file(
