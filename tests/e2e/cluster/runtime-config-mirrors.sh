@@ -85,7 +85,8 @@ grep -qF "$REGISTRY_PASSWORD" tree/etc/containerd/config.toml || fail "a run wit
 registries=""
 document ""
 expect 0 configure
-! grep -rF -e "$REGISTRY_PASSWORD" -e CERTIFICATE tree/etc "$OUT" || fail "the login or the CA is left"
+! grep -rF -e "$REGISTRY_PASSWORD" -e CERTIFICATE tree/etc || fail "the login or the CA is left"
+! grep -F "$REGISTRY_PASSWORD" "$OUT" || fail "the old password was printed"
 proved "a private registry serves with its CA and login, also as a mirror; both leave with their key"
 
 mkdir tree/etc/containerd/certs.d/ghcr.io

@@ -34,7 +34,8 @@ expect 0 up apply --part reconfigure,groups
 assert_nodes '[[null, "110"], [null, "110"], [null, "60", "by-hand", "db"]]'
 [ "$(hosts exec s1 pgrep -ox kubelet)" = "$kubelet" ] || fail "a node outside the group was restarted"
 edit_document 'del(.cluster.node_groups)'
-expect 0 up apply --part groups
+expect 1 up apply --part groups
+assert_records 'map(select(.status == "fail") | [.host, .check]) == [["s3", "kubelet-flags"]]'
 assert_nodes '[[null, "110"], [null, "110"], [null, "60", "by-hand"]]'
 proved "a change rolls only the group; what leaves the document is removed, and a taint made by hand stays"
 

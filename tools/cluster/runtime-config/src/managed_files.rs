@@ -94,7 +94,7 @@ pub(crate) fn certificates<'a>(
     Ok(certificates)
 }
 
-/// Returns the paths and texts of the files for each registry that has mirrors or a CA. Without a `server`,
+/// Returns the paths and texts of the files for each registry that has mirrors or a CA.
 /// containerd tries the registry itself last.
 pub(crate) fn registry_files(
     desired: &DesiredConfig,
@@ -112,6 +112,10 @@ pub(crate) fn registry_files(
         let urls = mirrors.get(registry).or(mirrors.get("*")).map_or(&[][..], Vec::as_slice);
         let mut text = HEADER.to_owned();
         text.extend(ca_line(registry));
+        if certificates.contains_key(registry) && registry != "docker.io" {
+            // On loopback, containerd would otherwise use no TLS.
+            let _ = writeln!(text, "server = \"https://{registry}\"");
+        }
         if urls.is_empty() {
             // containerd 1.x ignores a file without this table.
             text.push_str("[host]\n");

@@ -25,12 +25,13 @@ fn each_key_has_its_effect() {
     for host in ["lb1", "cp1", "cp2", "cp3", "w1", "w2"] {
         let responses = ["node-agents", "test"].map(|name| (format!("{host}: {name}"), Response::default()));
         lab.site.borrow_mut().responses.extend(responses);
+        let programs = ["hosts-render", "node-step", "kubeadm-init", "kubeadm-join", "node-roll"];
         lab.site
             .borrow_mut()
             .cluster
             .host(host)
             .files
-            .insert("/opt/tools/hosts-render".into(), String::new());
+            .extend(programs.map(|name| (format!("/opt/tools/{name}"), String::new())));
     }
     let output_of = |command: &str, document: &Value| {
         let lab = lab.fork();

@@ -64,5 +64,13 @@ pub(super) fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> O
     let code = ["auth", "not_found", "no_match"]
         .into_iter()
         .find(|code| record["error"] == *code || reply.messages.contains(&format!(": {code}: ")));
-    Ok((reply.status != 0).then(|| code.or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
+    // tag-watch reports the failure of the registry, which a site without internet cannot reach. It warns of a mirror's
+    // failure, and passes over a mirror that lacks the image in silence.
+    let has_mirror = command.iter().any(|word| word.starts_with("--registry-mirror"));
+    let mirror_code = match reply.messages.lines().find(|line| line.contains("skipping the mirror")) {
+        Some(warning) => warning.contains("answered 401").then_some("auth"),
+        None => (has_mirror && record["error"] == "remote").then_some("not_found"),
+    };
+    Ok((reply.status != 0)
+        .then(|| code.or(mirror_code).or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
 }
