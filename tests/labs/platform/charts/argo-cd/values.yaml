@@ -1,0 +1,1 @@
+configs: {tls: {certificates: {}}, repositories: {}}
