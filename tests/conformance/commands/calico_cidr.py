@@ -32,9 +32,7 @@ class _CalicoCidr(ManifestCommand):
         return _platform.omit(rng, document)
 
     def is_reachable(self, old, new):
-        """`set` turns neither IPv6 nor encryption off, since the manifest's owner may have turned them on."""
-        was_encrypted, is_encrypted = (document["cluster"].get("cni", {}).get("wireguard") for document in (old, new))
-        return ("pod_cidr6" in new["network"] or "pod_cidr6" not in old["network"]) and bool(is_encrypted or not was_encrypted)
+        return "pod_cidr6" in new["network"] or "pod_cidr6" not in old["network"]
 
     def argv(self, verb, document):
         (self.work / "platform.json").write_text(json.dumps(document))

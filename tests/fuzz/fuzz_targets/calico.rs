@@ -9,7 +9,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         autodetect: Some("interface=eth.*".to_owned()),
         block_size: Some(24),
         block_size6: None,
-        wireguard: true,
+        wireguard: Some(true),
     };
     if let Ok(edited_manifest) = calico::edit_manifest(text, &settings) {
         assert_eq!(

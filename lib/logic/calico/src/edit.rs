@@ -20,10 +20,12 @@ pub struct DesiredSettings {
     pub block_size: Option<u8>,
     /// The prefix length of a node's IPv6 block.
     pub block_size6: Option<u8>,
-    /// Whether to turn encryption on.
-    pub wireguard: bool,
+    /// Whether to turn encryption on. False takes back only what an earlier edit has added.
+    pub wireguard: Option<bool>,
 }
 
+/// Ends the two lines of a variable that `wireguard` has added.
+const WIREGUARD_MARK: &str = " # from cluster.cni.wireguard";
 const DEFAULT_AUTODETECT_METHOD: &str = "first-found";
 
 impl DesiredSettings {
@@ -37,7 +39,7 @@ impl DesiredSettings {
             autodetect: cni.map(|cni| cni.autodetect.clone()),
             block_size: cni.map(|cni| cni.block_size),
             block_size6: cni.map(|cni| cni.block_size6),
-            wireguard: cni.is_some_and(|cni| cni.wireguard),
+            wireguard: cni.map(|cni| cni.wireguard),
         }
     }
 
@@ -83,7 +85,9 @@ impl DesiredSettings {
             SettingKind::NodeAddress => is_ipv6.then(|| "autodetect".to_owned()),
             SettingKind::Ipv6Support => Some("true".to_owned()),
             SettingKind::AssignIpv6 => cidr.map(|_| "true".to_owned()),
-            SettingKind::Wireguard => cidr.filter(|_| self.wireguard).map(|_| "true".to_owned()),
+            SettingKind::Wireguard => {
+                cidr.filter(|_| self.wireguard == Some(true)).map(|_| "true".to_owned())
+            }
             SettingKind::Mtu | SettingKind::Backend => None,
         }
     }
@@ -95,7 +99,8 @@ impl DesiredSettings {
 /// Fails if the text is not valid YAML, contains no Calico objects, or has a value that must change but
 /// cannot be edited.
 pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Error> {
-    let mut manifest_text = text.to_owned();
+    let mut manifest_text =
+        if desired.wireguard == Some(false) { without_added_wireguard(text) } else { text.to_owned() };
     // Inserted lines shift later positions, so each pass makes at most one insertion and then parses again.
     for _ in 0..32 {
         let stream = Stream::parse(&manifest_text)?;
@@ -128,6 +133,17 @@ pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Er
         manifest_text = edits.apply()?;
     }
     Err(Error::NotConverged("the manifest".into()))
+}
+
+fn without_added_wireguard(text: &str) -> String {
+    let mut lines: Vec<&str> = Vec::new();
+    for line in text.split_inclusive('\n') {
+        let is_marked = line.trim_end().ends_with(WIREGUARD_MARK);
+        if lines.pop_if(|name| is_marked && name.contains("name: FELIX_WIREGUARDENABLED")).is_none() {
+            lines.push(line);
+        }
+    }
+    lines.concat()
 }
 
 fn has_alias(node: &Node, anchor: usize) -> bool {
@@ -180,7 +196,10 @@ fn write_value(edits: &mut Edits, setting: &Setting, value: &str) -> Result<(), 
             }
             edits.replace_line(*line, format!("{prefix}{value_yaml}{suffix}"));
         }
-        EditSite::InsertAfterLine(line, lines) => edits.add_lines(*line, &format!("{lines}{value_yaml}")),
+        EditSite::InsertAfterLine(line, lines) => {
+            let mark = if setting.kind == SettingKind::Wireguard { WIREGUARD_MARK } else { "" };
+            edits.add_lines(*line, &format!("{lines}{value_yaml}{mark}"));
+        }
         EditSite::NotEditable(line, reason) => {
             return Err(Error::NotEditable { field: setting.field.clone(), line: *line, reason });
         }
@@ -212,8 +231,13 @@ mod tests {
 
     #[test]
     fn wireguard_adds_the_variable_of_felix_for_the_families_in_use() {
-        let edited = edit_manifest(MANIFEST, &DesiredSettings { wireguard: true, ..cidr_only() }).unwrap();
-        let added = "            - name: FELIX_WIREGUARDENABLED\n              value: \"true\"\n";
+        let edited =
+            edit_manifest(MANIFEST, &DesiredSettings { wireguard: Some(true), ..cidr_only() }).unwrap();
+        let added = "            - name: FELIX_WIREGUARDENABLED\n              value: \"true\" # from cluster.cni.wireguard\n";
+        let off = DesiredSettings { wireguard: Some(false), ..cidr_only() };
+        assert_eq!(edit_manifest(&edited, &off).unwrap(), edited.replace(added, ""));
+        let users_own = edited.replace(WIREGUARD_MARK, "");
+        assert_eq!(edit_manifest(&users_own, &off).unwrap(), users_own);
         assert!(edited.contains(added));
         assert_eq!(edited.replace(added, ""), edit_manifest(MANIFEST, &cidr_only()).unwrap());
     }
