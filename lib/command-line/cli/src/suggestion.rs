@@ -31,7 +31,7 @@ const OPTION_SYNONYMS: [(&str, &str); 22] = [
     ("--api-key --auth-token", "--token"),
     ("--retries --retry", "--tries"),
     ("--interval --watch --follow", "--every --until"),
-    ("--warning", "--warn"),
+    ("--warning --days", "--warn"),
     ("--critical", "--crit"),
     ("--debug", "--verbose"),
     ("-n", "--namespace"),
@@ -146,8 +146,11 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         let file = if find("--out").is_some() { "use --out" } else { "redirect the output" };
         return Some(format!("--format chooses the form of the records; for a file, {file}"));
     }
-    if let Some(operand) =
-        command.get_positionals().last().filter(|_| is_listed("--file --filename --config -f", option))
+    if let Some(operand) = command
+        .get_positionals()
+        .filter(|arg| !arg.is_last_set())
+        .last()
+        .filter(|_| is_listed("--file --filename --config -f", option))
     {
         return Some(format!("give {} without an option", crate::man::value_name(operand)));
     }

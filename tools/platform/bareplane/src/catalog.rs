@@ -109,6 +109,8 @@ pub(crate) fn command(name: &str) -> Result<Command> {
             ("get" | "describe" | "exec", _) => {
                 "use kubectl for that; `cluster-up apply --kubeconfig-out admin.conf platform.yaml` saves its login".to_owned()
             }
+            ("destroy" | "reset", _) => "cluster-reset wipes a node or the whole cluster; see `bareplane help cluster-reset`".to_owned(),
+            ("version", _) => "use --version".to_owned(),
             (_, Some(meant)) => format!("did you mean {meant}?"),
             (_, None) => format!("`bareplane help {}` searches by keyword", quoting::shell_word(name)),
         };
