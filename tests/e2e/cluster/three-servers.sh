@@ -27,6 +27,17 @@ grep -qx 4000 "$OUT" || fail "a pod has another limit on open files"
 expect 0 up plan
 proved "three servers have all roles, their groups' labels and flags, and the limit on open files"
 
+if is_supplied BAREPLANE_CORPUS "Calico's definitions"; then
+  manifest=$(printf '%s\n' "$BAREPLANE_CORPUS"/calico/v*/calico.yaml | sort -V | tail -n 1)
+  awk 'BEGIN {RS = "\n---\n"} /name: bgp(peers|configurations).crd/ {print "---\n" $0}' "$manifest" >definitions.yaml
+  cp "$ROOT/tests/fixtures/examples/bgp-peers.yaml" .
+  edit_document '.addons = [("definitions", "bgp-peers") | {name: ., manifest: "\(.).yaml"}]'
+  expect 0 up apply --part addons
+  expect 0 kubectl get bgppeers -o json
+  assert_records '[.[0].items[].spec | [.peerIP, .asNumber, has("nodeSelector")]] == [["10.77.0.1", 64513, true], ["10.77.0.2", 64514, true]]'
+  proved "Calico's definitions accept the BGP peers"
+fi
+
 expect 0 kubectl taint node s3 by-hand:PreferNoSchedule
 edit_document '.cluster.node_groups = [{select: "name=s3", taints: ["db=yes:NoSchedule"], kubelet: {flags: {"max-pods": 60}}}]'
 kubelet=$(hosts exec s1 pgrep -ox kubelet)
@@ -48,14 +59,3 @@ hosts exec s2 sed -i 's/.*--leader-elect=.*/&\n    - --v=1\n    - --profiling=fa
 expect 1 up plan --part reconfigure
 assert_records 'map(select(.check == "kube-scheduler").why) | any(contains("--profiling")) and none(contains("--v "))'
 proved "the node's own kubeadm decides what is a default"
-
-if is_supplied BAREPLANE_CORPUS "Calico's definitions"; then
-  manifest=$(printf '%s\n' "$BAREPLANE_CORPUS"/calico/v*/calico.yaml | sort -V | tail -n 1)
-  awk 'BEGIN {RS = "\n---\n"} /name: bgp(peers|configurations).crd/ {print "---\n" $0}' "$manifest" >definitions.yaml
-  cp "$ROOT/tests/fixtures/examples/bgp-peers.yaml" .
-  edit_document '.addons = [("definitions", "bgp-peers") | {name: ., manifest: "\(.).yaml"}]'
-  expect 0 up apply --part addons
-  expect 0 kubectl get bgppeers -o json
-  assert_records '[.[0].items[].spec | [.peerIP, .asNumber, has("nodeSelector")]] == [["10.77.0.1", 64513, true], ["10.77.0.2", 64514, true]]'
-  proved "Calico's definitions accept the BGP peers"
-fi

@@ -9,10 +9,11 @@ need_forge HELM kubernetes-helm
 [ "$(ip -o link show up | wc -l)" = 1 ] || skip "it needs a network with loopback alone"
 cd "$WORK"
 cp -r "$ROOT"/tests/fixtures/examples/* .
-mkdir -p empty tree/etc/{selinux,ufw,systemd/system/multi-user.target.wants} tree/usr/lib/systemd/system
+mkdir -p empty tree/etc/{selinux,ufw}
 echo SELINUX=enforcing >tree/etc/selinux/config
 echo ENABLED=yes >tree/etc/ufw/ufw.conf
-touch tree/usr/lib/systemd/system/ufw.service && ln -s /usr/lib/systemd/system/ufw.service tree/etc/systemd/system/multi-user.target.wants
+printf '*filter\nCOMMIT\n' >tree/etc/ufw/before.rules
+echo '{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: [{resources: [secrets], providers: [identity: {}]}]}' >plain.keys
 echo '{"reg": {"password": "p", "ca": "c"}}' >registries.json
 echo '{"required": ["absent"]}' >strict.json
 sqlite3 a.db "create table orders (id integer primary key, updated_at, note); insert into orders values (1, 9, 'first'), (2, 8, 'second');
