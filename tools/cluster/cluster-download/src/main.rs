@@ -167,7 +167,20 @@ impl Store<'_> {
         let read =
             |path: &Path| files::read(path, MAX_FILE_BYTES).invalid(format!("reading {}", artifact.name));
         if let Source::File(path) = &artifact.source {
-            return Ok(Ok(record(path, &read(path)?, Verification::Document)));
+            let content = read(path)?;
+            let identities = trust::identify(artifact, &content).unwrap_or_default();
+            if artifact.is_key()
+                && !artifact.pinned.is_empty()
+                && !identities.iter().all(|found| artifact.pinned.contains(found))
+            {
+                cli::warn(format!(
+                    "{}: its file has the key {}, not {}",
+                    artifact.name,
+                    identities.join(", "),
+                    artifact.pinned.join(", ")
+                ));
+            }
+            return Ok(Ok(record(path, &content, Verification::Document)));
         }
         let saved_path = self.saved.join(&artifact.file_name);
         let saved = saved_path.exists().then(|| read(&saved_path)).transpose()?;
