@@ -48,7 +48,7 @@ s3_down_faults() {
 }
 assert_fault busy 3 "answered 503: SlowDown: Please reduce your request rate."
 assert_fault hanging 3 "no answer in time"
-assert_fault broken 3 "refused/_log/"
+assert_fault broken 3 "lake/refused/: connection"
 assert_fault forbidden 2 "answered 403: AccessDenied"
 assert_fault unauthorized 2 "answered 401: InvalidAccessKeyId"
 expect 3 sink --url s3://lake/refused --endpoint http://127.0.0.1:1 --reject refused.reject --tries 2
