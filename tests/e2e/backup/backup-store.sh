@@ -39,7 +39,8 @@ proved "a share that is not mounted is an error"
 for store in "url: $WORK/share" "url: 's3://lake/main', endpoint: '$S3'"; do
   use_store "$store" && rm archives/*
   expect 1 backup-store list platform.yaml
-  for backup in cp2:1 cp1:2 cp1:3 cp1:4 cp1:4; do back_up "${backup%:*}" "${backup#*:}" && expect 0 backup-store push platform.yaml; done
+  for backup in cp2:1 cp1:2 cp1:3 cp1:4; do back_up "${backup%:*}" "${backup#*:}" && expect 0 backup-store push platform.yaml; done
+  expect 0 backup-store push platform.yaml # The same archive again.
   expect 0 backup-store list platform.yaml
   assert_records 'map(.host + .created_at[7:10]) == ["cp2-01", "cp1-03", "cp1-04"]'
   expect 2 backup-store fetch --identity wrong.key --out fetched.tar platform.yaml
