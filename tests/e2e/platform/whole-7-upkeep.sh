@@ -22,6 +22,8 @@ proved "nothing is renewed during another operation"
 ha-drill observe --kubeconfig admin.conf -- sh -c 'printf "cp%s\n" 1 2 3 | xargs -P 3 -I HOST ssh HOST systemctl start bareplane-renewal' >"$WORK/observed.ndjson" || true
 for name in cp1 cp2 cp3; do
   for port in 6443 2379; do is_served_for $name $port 300 || fail "port $port of $name has an old certificate"; done
+  ! hosts exec $name sh -c 'journalctl -u bareplane-renewal; nft list tables' | grep -e 'not diverted' -e bareplane_roll ||
+    fail "$name has not diverted new connections, or has left its table"
 done
 [ "$(observation '.command_status == 0 and .requests > 0 and .failed == 0')" = true ] || fail "$(observation_text)"
 proved "three timers that fire together take turns: $(observation_text)"

@@ -9,7 +9,7 @@
 //! - [`api_server_files`] renders the audit policy and the OIDC CA; [`encryption`] holds the keys of Secrets.
 //! - [`Invocation`] runs kubeadm.
 //! - [`static_pod`] stops, starts and inspects the static pods of a control plane, and [`backup`] collects
-//!   its identity and keys.
+//!   its identity and keys. [`hold`] keeps new requests away while a server stops.
 //! - On a node that has joined, [`NodeChecker::check_drift`] reports the settings that differ from the
 //!   [`DesiredSettings`].
 //!
@@ -26,6 +26,7 @@ pub mod encryption;
 mod error;
 mod extra_config;
 mod failover;
+pub mod hold;
 mod init;
 mod inspect;
 mod invocation;

@@ -6,10 +6,12 @@ use std::time::{Instant, SystemTime};
 
 use cli::{Context, Out, StepReporter};
 use kubeadm::ADMIN_CONF;
+use kubeadm::static_pod::StaticPod;
 use kubeadm_options::Node;
 use records::{Action, NextStep};
 
 use crate::certificates::{Scope, read_leaf};
+use crate::diversion::Diversion;
 use crate::issuer::Issuer;
 use crate::plan::{KUBELET_UNIT, Plan, unready_pods};
 use crate::{marks, verify};
@@ -19,6 +21,7 @@ pub(crate) fn apply(
     kubeadm: &Path,
     plan: &Plan,
     kubelet_credentials: Option<Vec<u8>>,
+    is_in_service: bool,
     deadline: Instant,
     out: &mut Out,
 ) -> cli::Result<()> {
@@ -41,6 +44,8 @@ pub(crate) fn apply(
     // etcd and the API server reload their certificates, and may have recovered by now.
     let pods = if is_repair { unready_pods(node) } else { plan.pods.clone() };
     if !pods.is_empty() {
+        let interrupts_clients = is_in_service && node.is_live && pods.contains(&StaticPod::ApiServer);
+        let _diversion = interrupts_clients.then(|| Diversion::start(&node.platform));
         node.pods().restart(&pods, deadline).context("restarting the static pods")?;
         pods.iter().try_for_each(|pod| steps.out.emit(&node.change(&pod.manifest_path(), Action::Update)))?;
         steps.done("restart-pods")?;

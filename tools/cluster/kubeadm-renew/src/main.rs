@@ -42,8 +42,9 @@
 //! The timer of `cluster.certificate_renewal` uses `--take-turns`. A control plane then waits
 //! for the Lease `bareplane-renewal` in kube-system, and holds the cluster's lock. It ends
 //! with status 3 while a flow runs, a roll is unfinished, or another API server is not
-//! ready. The balancers are not drained, so requests that its API server has accepted may
-//! fail. A worker restarts only its kubelet, and not while it is cordoned or has no API.
+//! ready. A second before its API server stops, it drops the balancers' new connections with
+//! `nft`, so that they choose another. A write may still time out if its etcd member is the
+//! leader. A worker restarts only its kubelet, and not while it is cordoned or has no API.
 //!
 //! # Checks
 //!
@@ -78,6 +79,7 @@
 // for the calls of kubeadm, and `verify` checks the result.
 mod apply;
 mod certificates;
+mod diversion;
 mod issuer;
 mod kubelet;
 mod marks;
@@ -224,7 +226,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if !plan.findings.is_empty() {
                 return out.emit_findings(&plan.findings);
             }
-            apply::apply(&node, &options.kubeadm, &plan, credentials, Instant::now() + **timeout, out)?;
+            let deadline = Instant::now() + **timeout;
+            apply::apply(&node, &options.kubeadm, &plan, credentials, *take_turns, deadline, out)?;
             turn.into_iter().for_each(Turn::finish);
             Ok(Answer::Yes)
         }

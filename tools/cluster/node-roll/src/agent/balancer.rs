@@ -9,8 +9,8 @@ use haproxy::{ServerState, Socket};
 use keepalived::Daemon;
 use load_balancing_records::VrrpState;
 
-use super::host::{run_system_program, systemctl};
-use super::{hold, quiesce, to_reply};
+use super::host::{nft, run_system_program, systemctl};
+use super::{quiesce, to_reply};
 use crate::failure::Result;
 use crate::protocol::{AdminState, Balancer, BalancerRequest, Reply, Server, ServerName, Unit, Vrrp};
 
@@ -130,6 +130,6 @@ fn stop_keepalived(haproxy: &Socket, vips: &[IpAddr], disable: bool) -> Result<V
     let warnings = quiesce::run(haproxy, vips);
     let result = systemctl(&["stop", "keepalived"]);
     // The hold expires anyway, and was reported if it could not be made.
-    let _ = hold::release();
+    let _ = nft(kubeadm::hold::RELEASE);
     result.map(|()| warnings)
 }

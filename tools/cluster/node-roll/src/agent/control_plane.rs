@@ -10,8 +10,9 @@ use kubernetes::{Client, Config, Lease, Node};
 use maintenance::drain::{self, Removal};
 use maintenance::survey;
 
+use super::host::nft;
 use super::pods::Pods;
-use super::{hold, to_reply};
+use super::to_reply;
 use crate::failure::{Failure, Result};
 use crate::forecast;
 use crate::protocol::{ApiRequest, EtcdRequest, NodeState, Reply};
@@ -105,8 +106,10 @@ pub(super) fn answer_etcd(root: &Path, request: EtcdRequest) -> Reply {
             result.unavailable("moving etcd's leader")?;
             to_reply(Ok(()))
         }
-        EtcdRequest::HoldRequests { is_held: true } => to_reply(hold::hold_etcd_requests()),
-        EtcdRequest::HoldRequests { is_held: false } => to_reply(hold::release()),
+        EtcdRequest::HoldRequests { is_held: true } => {
+            to_reply(nft(&kubeadm::hold::etcd_requests(survey::CLIENT_PORT)))
+        }
+        EtcdRequest::HoldRequests { is_held: false } => to_reply(nft(kubeadm::hold::RELEASE)),
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) fn run_system_program(program: &str, args: &[&str]) -> Result<RunOutp
         .context("running a program")?)
 }
 
-pub(super) fn run_checked(program: &str, args: &[&str]) -> Result {
+fn run_checked(program: &str, args: &[&str]) -> Result {
     let output = run_system_program(program, args)?;
     if output.exit.success() {
         return Ok(());
@@ -81,6 +81,10 @@ pub(super) fn run_checked(program: &str, args: &[&str]) -> Result {
         "unavailable",
         format!("{program}: {}", stderr.lines().next().unwrap_or("failed")),
     ))
+}
+
+pub(super) fn nft(commands: &str) -> Result {
+    run_checked("nft", &[commands])
 }
 
 pub(super) fn systemctl(args: &[&str]) -> Result {

@@ -6,7 +6,6 @@
 mod balancer;
 mod connections;
 mod control_plane;
-mod hold;
 mod host;
 mod pods;
 mod quiesce;

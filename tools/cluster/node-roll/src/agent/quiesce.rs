@@ -15,7 +15,7 @@ use haproxy::{Session, Socket};
 use rustix::process::{getpriority_process, setpriority_process};
 
 use super::connections::{self, Connection};
-use super::hold;
+use super::host::nft;
 use crate::failure::Result;
 
 /// The time for which a new connection is left alone: a pause in its TLS handshake looks like an idle moment.
@@ -41,7 +41,7 @@ pub(super) fn run(haproxy: &Socket, vips: &[IpAddr]) -> Vec<String> {
     // A container may not allow it.
     let _ = setpriority_process(None, HIGH_PRIORITY);
     let results = [
-        ("new connections are not held back", hold::hold_connections(vips)),
+        ("new connections are not held back", nft(&kubeadm::hold::connections_to(vips))),
         ("connections are not ended", close_all(haproxy, vips)),
     ];
     let _ = setpriority_process(None, old_priority);
