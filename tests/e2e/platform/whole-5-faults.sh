@@ -18,7 +18,7 @@ eventually 180 drill --plan
 assert_records 'length == 7 and any(.[].notes[]; contains("the only pod of argocd/"))'
 proved "a host with all pods of the page is refused, and the command of the status spreads them"
 
-expect 0 guide 11
+expect 0 as_client guide 11
 cat "$OUT"
 [ "$(grep -c ' ok$' "$OUT") $(grep -cE '^w[12] .* of [0-9]+( +[0-9]+ s){3} +ok$' "$OUT")" = "7 2" ] || fail "a turn or a time is missing"
 proved "each host is cut off in turn; the workers leave their Services, and their pods are replaced"
