@@ -98,6 +98,19 @@ END
 }
 mend_pod_network() { hosts exec "$1" nft delete table ip cut; }
 
+# as_client COMMAND…: runs it with the CPU weight of a control plane. Outside the lab's cgroup, a process waits for
+# seconds while the hosts are busy, and a client would count that as timeouts.
+as_client() (
+  for group in /sys/fs/cgroup{/cpu,}/"$CLUSTER_LAB"/client; do
+    [ -d "${group%/*}" ] || continue
+    mkdir -p "$group"
+    [ ! -e "$group/cpu.shares" ] || echo 3072 >"$group/cpu.shares"
+    [ ! -e "$group/cpu.weight" ] || echo 300 >"$group/cpu.weight"
+    echo $BASHPID >"$group/cgroup.procs"
+  done
+  "$@"
+)
+
 # observed COMMAND…: returns the command's status. The records of `ha-drill observe` are then in $WORK/observed.ndjson,
 # and the result of quorum.py in $WORK/quorum.json. The command may be a function, so ha-drill runs a reader instead,
 # which ends when the command has. OBSERVED_URL adds a client of an application.
@@ -109,10 +122,10 @@ observed() {
   # Both watchers read until this descriptor is closed, which also happens if the caller dies.
   exec 7<>"$WORK/observed.fifo"
   # shellcheck disable=SC2016 # for the inner shell
-  (exec 7>&- && client ha-drill observe --kubeconfig "$LAB_KUBECONFIG" ${OBSERVED_URL:+--url "$OBSERVED_URL"} -- sh -c 'exec <"$0" && : >"$1" && cat' \
+  (exec 7>&- && as_client client ha-drill observe --kubeconfig "$LAB_KUBECONFIG" ${OBSERVED_URL:+--url "$OBSERVED_URL"} -- sh -c 'exec <"$0" && : >"$1" && cat' \
     "$WORK/observed.fifo" "$WORK/observing" >"$WORK/observed.ndjson" 2>"$WORK/observed.log") &
   drill=$!
-  (exec 7>&- && client python3 -B "$ROOT/tests/labs/quorum.py" "$CLUSTER_STATE"/etcd-{ca.crt,client.pem} "${members[@]}" \
+  (exec 7>&- && as_client client python3 -B "$ROOT/tests/labs/quorum.py" "$CLUSTER_STATE"/etcd-{ca.crt,client.pem} "${members[@]}" \
     <"$WORK/observed.fifo" >"$WORK/quorum.json") &
   watcher=$!
   wait_for 60 has_observer_begun "$drill" || true

@@ -10,7 +10,7 @@ platform_lab 2
 
 eventually 120 page
 edit_document '.cluster += {$kubernetes}' --arg kubernetes "$KUBERNETES_VERSION"
-expect 0 guide 10
+expect 0 as_client guide 10
 cp "$OUT" "$WORK/observed.ndjson"
 [ "$(observation '.command_status == 0 and all(., .applications[0]; .requests > 0 and .failed == 0)')" = true ] || fail "$(observation_text)"
 upgrade_is_done || fail "the versions are: $(kubectl get nodes)"

@@ -19,7 +19,7 @@ expect 1 hosts exec cp1 flock /run/bareplane/cluster.lock sh -c 'systemctl start
   systemctl stop bareplane-renewal && openssl x509 -checkend 2592000 -in /etc/kubernetes/pki/apiserver.crt'
 proved "nothing is renewed during another operation"
 
-ha-drill observe --kubeconfig admin.conf -- sh -c 'printf "cp%s\n" 1 2 3 | xargs -P 3 -I HOST ssh HOST systemctl start bareplane-renewal' >"$WORK/observed.ndjson" || true
+as_client ha-drill observe --kubeconfig admin.conf -- sh -c 'printf "cp%s\n" 1 2 3 | xargs -P 3 -I HOST ssh HOST systemctl start bareplane-renewal' >"$WORK/observed.ndjson" || true
 for name in cp1 cp2 cp3; do
   for port in 6443 2379; do is_served_for $name $port 300 || fail "port $port of $name has an old certificate"; done
   ! hosts exec $name sh -c 'journalctl -u bareplane-renewal; nft list tables' | grep -e 'not diverted' -e bareplane_roll ||

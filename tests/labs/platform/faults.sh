@@ -2,19 +2,6 @@
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 # Faults of the guide's platform, for tests/e2e/platform/whole-5-faults.sh and tests/bench/host-failures.
 
-# as_client COMMAND…: runs it with the CPU weight of a control plane. Outside the lab's cgroup, a process waits for
-# seconds while the hosts are busy, and a client would count that as timeouts.
-as_client() (
-  for group in /sys/fs/cgroup{/cpu,}/"$CLUSTER_LAB"/client; do
-    [ -d "${group%/*}" ] || continue
-    mkdir -p "$group"
-    [ ! -e "$group/cpu.shares" ] || echo 3072 >"$group/cpu.shares"
-    [ ! -e "$group/cpu.weight" ] || echo 300 >"$group/cpu.weight"
-    echo $BASHPID >"$group/cgroup.procs"
-  done
-  "$@"
-)
-
 drill() { as_client ha-drill hosts --kubeconfig admin.conf --url "http://$LAB_VIP/" "$@" platform.yaml; }
 
 # lab_drill INJECT HEAL OPTION…: a drill whose fault is two calls of hosts-lab.
