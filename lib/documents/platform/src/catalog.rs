@@ -61,6 +61,18 @@ impl Addon {
         replicas.and_then(|count| u8::try_from(count).ok()).map_or(DEFAULT_REPLICAS, u16::from)
     }
 
+    /// Returns the location of a secret, if that is what this text means in `secret_values`.
+    pub fn secret_reference(text: &str) -> Option<fault::SecretRef> {
+        let (_, location) = text.split_once(':')?;
+        let is_url_or_yaml = location.starts_with("//") || location.starts_with(char::is_whitespace);
+        text.parse().ok().filter(|_| !is_url_or_yaml)
+    }
+
+    pub(crate) fn is_chart(&self) -> bool {
+        self.chart.is_some()
+            || self.catalog_entry().is_some_and(|entry| matches!(entry.source, Source::Chart(..)))
+    }
+
     pub(crate) fn catalog_entry(&self) -> Option<&'static Entry> {
         let is_by_name = self.chart.is_none() && self.manifest.is_none() && !self.remove;
         CATALOG.iter().find(|entry| is_by_name && entry.name == self.name)
@@ -70,6 +82,8 @@ impl Addon {
     fn resolve(mut self) -> Self {
         let Some(entry) = self.catalog_entry() else { return self };
         self.is_built_in = true;
+        // MetalLB's speakers use the host's network, and the pods that prepare local volumes mount its directories.
+        self.privileged |= ["metallb", "local-path"].contains(&entry.name);
         self.namespace.get_or_insert_with(|| entry.namespace.into());
         if let Source::Chart(repo, chart, version) = entry.source {
             self.version.get_or_insert_with(|| version.into());
@@ -153,12 +167,18 @@ impl Platform {
             let node_port = if is_direct { port } else { range.start().saturating_add(offset) };
             Some(match listed.find(|listener| listener.port == port) {
                 Some(listed) => Listener { name, ..listed.clone() },
-                None => {
-                    Listener { name, port, node_port, proxy_protocol: false, health_check_node_port: None }
-                }
+                None => Listener { name, port, node_port, ..Listener::default() },
             })
         };
-        ports.into_iter().filter_map(listener).collect()
+        let mut listeners: Vec<_> = ports.into_iter().filter_map(listener).collect();
+        // A client that knows a broker's port does not need the bootstrap port.
+        if let Some(bootstrap) = listeners.iter().find(|listener| listener.name == "kafka").cloned() {
+            let brokers = listeners.iter_mut().filter(|listener| listener.name.starts_with("kafka-"));
+            for broker in brokers.filter(|broker| broker.allow.is_empty()) {
+                broker.allow.clone_from(&bootstrap.allow);
+            }
+        }
+        listeners
     }
 
     /// Gives the balancers those listeners of the add-ons that the document does not list.
@@ -196,6 +216,17 @@ mod tests {
         let ports: Vec<_> = listeners.iter().map(|listener| (listener.port, listener.node_port)).collect();
         assert_eq!(ports, [(80, 30080), (443, 30443), (9094, 30029), (9095, 30030), (9096, 30031)]);
         assert_eq!(crate::parse(&serde_json::to_string(&platform).unwrap()).unwrap(), platform);
+    }
+
+    #[test]
+    fn the_brokers_are_limited_like_their_bootstrap_port() {
+        let listener =
+            "load_balancing:\n  listeners: [{name: k, port: 9094, node_port: 30029, allow: [10.1.0.0/16]}]\n";
+        let document = crate::tests::example_with("load_balancing:\n", listener)
+            + "  kafka: ['10.77.0.100:9094']\naddons: [{name: traefik}, {name: kafka, values: {replicas: 2}}]\n";
+        let listeners = crate::parse(&document).unwrap().load_balancing.unwrap().listeners;
+        let limited = listeners.iter().filter(|listener| listener.allow == ["10.1.0.0/16".parse().unwrap()]);
+        assert_eq!(limited.map(|listener| listener.port).collect::<Vec<_>>(), [9094, 9095, 9096]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod balancing;
 mod catalog;
 mod cluster;
 mod cron;
+mod flag_effects;
 mod flags;
 mod hosts;
 mod listeners;

@@ -100,6 +100,7 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         audit: keys.optional("audit", settings::decode_audit),
         oidc: keys.optional("oidc", settings::decode_oidc),
         encryption: keys.optional("encryption", settings::decode_encryption),
+        pod_security: keys.optional("pod_security", settings::decode_pod_security),
         backup: keys.optional("backup", settings::decode_backup),
         certificate_renewal: keys.optional("certificate_renewal", settings::decode_certificate_renewal),
     };
@@ -229,9 +230,17 @@ fn decode_listener(field: &Field) -> Option<Listener> {
         node_port: keys.required("node_port", port).unwrap_or_default(),
         proxy_protocol: keys.optional_or("proxy_protocol", false, Field::boolean),
         health_check_node_port: keys.optional("health_check_node_port", port),
+        allow: keys.optional_or("allow", Vec::new(), decode_allowed_networks),
     };
     keys.finish();
     Some(listener)
+}
+
+fn decode_allowed_networks(field: &Field) -> Option<Vec<Cidr>> {
+    if matches!(field.value(), yaml::Value::List(networks) if networks.is_empty()) {
+        field.report_with_hint("expected at least one network", "to allow all clients, remove this key");
+    }
+    field.list(Field::parse)
 }
 
 /// Decodes the advertisement interval, which VRRP version 3 sends as 12 bits of centiseconds (RFC 9568,

@@ -36,7 +36,7 @@ pub use select::Selector;
 pub use services::{Addon, ImageUpdates, Logging, Login, Logins, Mail, Monitoring, Notify, WatchedImage};
 pub use settings::{
     ApiServer, Audit, AuditLevel, Backup, CertificateRenewal, Component, Encryption, EncryptionProvider,
-    Flags, Offsite, Oidc,
+    Flags, Offsite, Oidc, PodSecurity,
 };
 pub use view::HostsLine;
 pub use yaml::{MAX_BYTES, Problem, closest};

@@ -134,6 +134,9 @@ pub struct Cluster {
     /// Encryption of Secrets in etcd; absent if it is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
+    /// The Pod Security Standard of namespaces that have no label of their own; absent to admit any pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pod_security: Option<crate::PodSecurity>,
     /// Scheduled backups; absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
@@ -343,6 +346,10 @@ pub struct Listener {
     /// The Service's health check node port; null to check `node_port` itself.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub health_check_node_port: Option<u16>,
+    /// The networks from which clients may connect; absent for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<String>", length(min = 1)))]
+    pub allow: Vec<Cidr>,
 }
 
 /// The haproxy health check that keepalived tracks.

@@ -164,6 +164,12 @@ pub struct Addon {
     /// The chart's values.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     pub values: serde_json::Map<String, serde_json::Value>,
+    /// Further values, in which `env:NAME` and `file:PATH` stand for the secret at that location.
+    #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
+    pub secret_values: serde_json::Map<String, serde_json::Value>,
+    /// Whether its namespace is exempt from `cluster.pod_security`.
+    #[serde(default, skip_serializing_if = "crate::settings::is_default")]
+    pub privileged: bool,
     /// The time to wait until the add-on is ready, in seconds.
     #[serde(default = "crate::defaults::addon_timeout_s")]
     pub timeout_s: u32,

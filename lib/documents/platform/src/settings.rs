@@ -19,6 +19,39 @@ pub struct ApiServer {
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(schema_with = "crate::schema::flags"))]
     pub flags: Flags,
+    /// The text of files that flags name, by their name in /etc/kubernetes/api-server.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, String>,
+}
+
+impl ApiServer {
+    /// The directory of [`Self::files`], on each control plane and in the API server's pod.
+    pub const FILES_DIR: &str = "/etc/kubernetes/api-server";
+    /// The volume of that directory. Without it, the directory is not ours.
+    pub const FILES_VOLUME: &str = "bareplane-files";
+    /// The file in that directory that holds `cluster.pod_security`.
+    pub const POD_SECURITY_FILE: &str = "pod-security.yaml";
+}
+
+/// A level of the Pod Security Standards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum PodSecurity {
+    /// No privileged containers, and no access to the host's files, processes and network.
+    Baseline,
+    /// Also no root user, and no capabilities.
+    Restricted,
+}
+
+impl PodSecurity {
+    /// Returns the level's name, in the document and in Kubernetes.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Baseline => "baseline",
+            Self::Restricted => "restricted",
+        }
+    }
 }
 
 /// Settings of the controller manager, the scheduler, etcd or the kubelet.

@@ -2,7 +2,7 @@
 
 use super::Validator;
 use crate::model::{Role, parse_port_range};
-use crate::settings::Flags;
+use crate::settings::{ApiServer, Flags};
 
 /// The flags that other fields set, with those fields.
 type ManagedFlags<'a> = &'a [(&'a str, &'a str)];
@@ -82,6 +82,13 @@ impl Validator<'_> {
         if cluster.encryption.is_some() {
             let encryption_flags = names.filter(|name| name.starts_with("encryption-provider-config"));
             managed.extend(encryption_flags.map(|name| (name, "cluster.encryption")));
+        }
+        if cluster.pod_security.is_some() {
+            managed.push(("admission-control-config-file", "cluster.pod_security"));
+            if cluster.api_server.files.contains_key(ApiServer::POD_SECURITY_FILE) {
+                let message = format!("cluster.pod_security writes {}", ApiServer::POD_SECURITY_FILE);
+                self.report_with_hint("cluster.api_server.files", message, "choose another name");
+            }
         }
         self.check_managed("api_server", &cluster.api_server.flags, &managed);
         let node_ports = cluster.api_server.flags.get("service-node-port-range");

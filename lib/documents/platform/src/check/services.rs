@@ -91,7 +91,13 @@ impl Validator<'_> {
 /// Returns why the add-on has no single, pinned source.
 fn source_problem(addon: &Addon) -> Option<&'static str> {
     match (&addon.manifest, &addon.chart) {
+        _ if !addon.secret_values.is_empty() && !addon.is_chart() && !addon.remove => {
+            Some("secret_values are for a chart")
+        }
         (None, None) => None,
+        _ if addon.privileged && addon.namespace.is_none() => {
+            Some("privileged needs the namespace that it exempts")
+        }
         (Some(_), Some(_)) => Some(NO_SINGLE_SOURCE),
         (Some(_), None) if addon.repo.is_some() || addon.version.is_some() || !addon.values.is_empty() => {
             Some("repo, version and values are for a chart")
@@ -154,6 +160,8 @@ mod tests {
             ("chart: c, namespace: n, repo: 'https://a.example', version: '^1.2.3'", "not a range"),
             ("chart: c, manifest: m.yaml", "either"),
             ("manifest: m.yaml, values: {a: 1}", "for a chart"),
+            ("manifest: m.yaml, secret_values: {a: 'env:A'}", "for a chart"),
+            ("manifest: m.yaml, privileged: true", "needs the namespace"),
         ] {
             let found = messages(&format!("addons: [{{name: a, {addon}}}]\n"));
             assert!(found.len() == 1 && found[0].contains(expected), "{addon}: {found:?}");

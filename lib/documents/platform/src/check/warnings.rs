@@ -1,5 +1,6 @@
 //! Finds the settings of a valid document that fail later: at a drain, a failover or the run of a job.
 
+use serde_json::Value;
 use yaml::{Node, Problem, Problems};
 
 use super::Validator;
@@ -13,6 +14,10 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_balancers_share_a_segment();
     validator.check_tag_rules();
     validator.check_node_groups();
+    validator.check_flag_effects();
+    for (index, addon) in platform.addons.iter().enumerate().filter(|(_, addon)| addon.is_chart()) {
+        validator.check_no_reference(&format!("addons[{index}].values"), &addon.values.clone().into());
+    }
     problems.into_sorted()
 }
 
@@ -70,6 +75,27 @@ impl Validator<'_> {
         }
     }
 
+    fn check_no_reference(&self, path: &str, value: &Value) {
+        match value {
+            Value::Object(entries) => {
+                for (key, value) in entries {
+                    self.check_no_reference(&format!("{path}.{key}"), value);
+                }
+            }
+            Value::Array(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.check_no_reference(&format!("{path}[{index}]"), item);
+                }
+            }
+            Value::String(text) if crate::Addon::secret_reference(text).is_some() => self.report_with_hint(
+                path,
+                "the chart gets this text, not a secret from that location",
+                "if it is the location of a secret, move it from values to secret_values",
+            ),
+            _ => {}
+        }
+    }
+
     fn check_node_groups(&self) {
         let platform = self.platform;
         for (index, group) in platform.cluster.node_groups.iter().enumerate() {
@@ -121,6 +147,15 @@ mod tests {
         assert!(of("{name: kafka, values: {storage_class: ceph}}").contains("when it fails"));
         assert!(of("{name: kafka, values: {replicas: 1}}").contains("storage class"));
         assert_eq!(of("{name: ceph, manifest: c.yaml}, {name: kafka, values: {replicas: 2}}"), "");
+    }
+
+    #[test]
+    fn names_a_reference_that_would_become_the_password() {
+        let of = |keys: &str| warnings(&format!("{EXAMPLE}addons: [{{name: argocd, {keys}}}]"));
+        assert!(
+            of("values: {users: [{password: 'env:P'}]}").starts_with("addons[0].values.users[0].password: ")
+        );
+        assert_eq!(of("values: {data: 'file:///srv', text: 'env: test'}, secret_values: {a: 'file:/p'}"), "");
     }
 
     #[test]

@@ -179,6 +179,8 @@ pub(super) fn decode_addon(field: &Field) -> Addon {
         version: keys.optional("version", exact_version),
         sha256: keys.optional("sha256", sha256),
         values: keys.optional_or("values", serde_json::Map::new(), chart_values),
+        secret_values: keys.optional_or("secret_values", serde_json::Map::new(), chart_values),
+        privileged: keys.optional_or("privileged", false, Field::boolean),
         timeout_s: keys.optional_or("timeout_s", defaults::addon_timeout_s(), |f| f.integer(1..=86400)),
         remove: keys.optional_or("remove", false, Field::boolean),
         is_built_in: false,

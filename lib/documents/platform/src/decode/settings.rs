@@ -8,7 +8,7 @@ use yaml::{Field, Value};
 use super::services::{checked_text, duration};
 use crate::settings::{
     ApiServer, Audit, AuditLevel, Backup, CertificateRenewal, Component, Encryption, EncryptionProvider,
-    Flags, Offsite, Oidc,
+    Flags, Offsite, Oidc, PodSecurity,
 };
 use crate::{defaults, rules};
 
@@ -25,9 +25,32 @@ pub(super) fn decode_api_server(field: &Field) -> Option<ApiServer> {
     let api_server = ApiServer {
         extra_names: keys.optional_or("extra_names", Vec::new(), |f| f.list(certificate_name)),
         flags: keys.optional_or("flags", Flags::new(), decode_flags),
+        files: keys.optional_or("files", BTreeMap::new(), decode_files),
     };
     keys.finish();
     Some(api_server)
+}
+
+fn decode_files(field: &Field) -> Option<BTreeMap<String, String>> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let mut files = BTreeMap::new();
+    for (name, value) in field.entries()? {
+        if !(1..=100).contains(&name.len()) || name.starts_with('.') || !name.chars().all(is_allowed) {
+            value.report("expected a file name without a directory, such as admission.yaml");
+        } else if let Value::Text(text) = value.value()
+            && !text.is_empty()
+        {
+            files.insert(name.to_owned(), text.clone());
+        } else {
+            let hint = format!("write `{name}: |` and below it the indented lines of the file");
+            value.report_with_hint("expected the file's text", hint);
+        }
+    }
+    Some(files)
+}
+
+pub(super) fn decode_pod_security(field: &Field) -> Option<PodSecurity> {
+    field.one_of(&[PodSecurity::Baseline, PodSecurity::Restricted].map(|level| (level.name(), level)))
 }
 
 pub(super) fn decode_component(field: &Field) -> Option<Component> {
