@@ -15,7 +15,9 @@ lab up --v6
 sed -i -E '/name: (lb2|cp1|cp2),/s/roles: \[/&worker, /' "$STATE/platform.yaml"
 listeners='{name: http, port: 80, node_port: 30080}, {name: edge, port: 443, node_port: 30443, proxy_protocol: true}'
 listeners+=', {name: local, port: 8000, node_port: 30800, proxy_protocol: true, health_check_node_port: 32000}'
-sed -i "s/^load_balancing: {/&listeners: [$listeners], /" "$STATE/platform.yaml"
+listeners+=", {name: office, port: 81, node_port: 30080, allow: [192.0.2.0/24, $NET4.48/30]}"
+listeners+=", {name: office6, port: 82, node_port: 30080, allow: [$NET4.52/30, '${NET6}50/128']}"
+sed -i "s|^load_balancing: {|&listeners: [$listeners], |" "$STATE/platform.yaml"
 for node in lb1 lb2; do expect 0 reapply "$node" --verify-timeout 60s; done
 # servers_up_are BACKEND NAMES: whether exactly these servers have passed their checks, on both balancers.
 servers_up_are() {
@@ -76,6 +78,10 @@ proved "every worker gets requests, with the client's IPv4 or IPv6 address where
 assert_answers "$VIP4:8000" "cp1 $client"
 proved "with a health check node port, only the worker that has a pod gets requests"
 ! on cl curl -s --max-time 5 "http://$NET4.11/" || fail "the balancer's own address is forwarded too"
+
+for allowed in "$VIP4:81" "[$VIP6]:82"; do within 20 on cl curl -fs --max-time 5 "http://$allowed/"; done
+for refused in "[$VIP6]:81" "$VIP4:82"; do ! on cl curl -s --max-time 5 "http://$refused/" || fail "$refused serves a stranger"; done
+proved "a listener with networks serves only their clients, in both families"
 
 signal cp2 application KILL
 assert_answers "$VIP4:443" "cp1 $client,lb2 $client"

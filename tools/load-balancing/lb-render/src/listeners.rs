@@ -17,6 +17,7 @@ const MIN_CHECK_INTERVAL_S: usize = 2;
 pub(crate) struct ListenerSetup {
     name: String,
     binds: Vec<SocketAddr>,
+    allow: Vec<cidr::Cidr>,
     proxy_protocol: bool,
     health_check_port: Option<u16>,
     has_http_check: bool,
@@ -40,6 +41,7 @@ impl ListenerSetup {
         Ok(Self {
             name: listener.name.clone(),
             binds: platform.network.vips.iter().map(|vip| SocketAddr::new(*vip, listener.port)).collect(),
+            allow: listener.allow.clone(),
             proxy_protocol: listener.proxy_protocol,
             health_check_port: listener.health_check_node_port,
             has_http_check: platform.cluster.failover == Failover::Fast

@@ -77,6 +77,7 @@
 //! virtual addresses, for up to 50,000 connections, and the backend `workers-NAME`. Its
 //! servers are named as the hosts with the role worker, and are their node ports in the
 //! cluster's primary IP family. `proxy_protocol` sends version 2 of the PROXY protocol.
+//! With `allow`, haproxy closes the connections of clients in other networks.
 //!
 //! haproxy connects to each node port every 2 s, and less often beyond 400 workers. With
 //! `health_check_node_port` it requests `/healthz` there instead. A listener without a
