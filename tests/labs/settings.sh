@@ -36,3 +36,14 @@ process_id() { hosts exec "$1" pgrep -f "^(/usr/bin/)?$2 "; }
 has_flag() { hosts exec "$1" pgrep -f "^(/usr/bin/)?$2 .*$3( |\$)" >/dev/null; }
 # uploaded NAME: prints the data of one of the ConfigMaps in kube-system.
 uploaded() { kubectl -n kube-system get configmap "$1" -o 'jsonpath={.data.*}'; }
+
+# try_privileged_pod KUBECTL_OPTION…: succeeds if the API server would admit it.
+try_privileged_pod() { kubectl run probe --dry-run=server --privileged --image lab.example/probe:1 "$@"; }
+
+assert_privileged_pod_refused() {
+  local address
+  for address in $(lab_hosts control-plane ip); do
+    expect 1 try_privileged_pod --server "https://$address:6443" "$@"
+    assert_stderr 'violates PodSecurity "baseline'
+  done
+}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A changed flag reaches three API servers without a failed request, although cluster-up is killed at each step.
+# A flag and Pod Security reach three API servers without a failed request, although cluster-up is killed at each step.
 # Weight: 2
 # Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
@@ -7,6 +7,7 @@ uses cluster settings
 cluster_lab ha
 up() { flow cluster-up --part reconfigure "$WORK/platform.yaml"; }
 add_cluster_setting 'api_server: {flags: {event-ttl: 7h}}'
+add_cluster_setting 'pod_security: baseline'
 
 stop_etcd_member cp2
 before=$(cluster_fingerprint)
@@ -20,6 +21,7 @@ expect 0 observed kill_at_each_step up
 assert_no_failed_request
 for name in cp1 cp2 cp3; do has_flag $name kube-apiserver --event-ttl=7h || fail "the API server of $name lacks the flag"; done
 [[ $(uploaded kubeadm-config) == *event-ttl* ]] || fail "kubeadm-config lacks the flag"
+assert_privileged_pod_refused
 proved "every API server runs with the flag, after $KILLED kills"
 
 expect 0 up

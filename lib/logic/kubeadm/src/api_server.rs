@@ -1,9 +1,9 @@
-//! Turns audit, OIDC and encryption settings into the API server's flags, volumes and files.
+//! Turns audit, OIDC, encryption and Pod Security settings into the API server's flags, volumes and files.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use platform::{Audit, AuditLevel, Cluster, Oidc};
+use platform::{ApiServer, Audit, AuditLevel, Cluster, Oidc, PodSecurity};
 use serde_json::{Value, json};
 
 use crate::encryption::{ENCRYPTION_CONFIG, ENCRYPTION_FLAG};
@@ -35,8 +35,15 @@ pub(crate) fn flags(cluster: &Cluster) -> Vec<(&str, String)> {
     if cluster.encryption.is_some() {
         flags.push((ENCRYPTION_FLAG.trim_start_matches('-'), ENCRYPTION_CONFIG.to_owned()));
     }
+    if cluster.pod_security.is_some() {
+        flags.push(("admission-control-config-file", file_path(ApiServer::POD_SECURITY_FILE)));
+    }
     flags.extend(crate::document::flag_list(&cluster.api_server.flags));
     flags
+}
+
+pub(crate) fn file_path(name: &str) -> String {
+    format!("{}/{name}", ApiServer::FILES_DIR)
 }
 
 fn oidc_flags(oidc: &Oidc) -> Vec<(&str, String)> {
@@ -64,6 +71,9 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
         volumes.push(("audit-policy", AUDIT_POLICY_DIR, true));
         let log_dir = Path::new(&audit.log_path).parent().and_then(Path::to_str);
         volumes.extend(log_dir.filter(|dir| !dir.is_empty()).map(|dir| ("audit-log", dir, false)));
+    }
+    if cluster.pod_security.is_some() || !cluster.api_server.files.is_empty() {
+        volumes.push((ApiServer::FILES_VOLUME, ApiServer::FILES_DIR, true));
     }
     // kubeadm mounts only the directory of its certificates.
     let is_pki_mounted =
@@ -108,17 +118,32 @@ pub(crate) fn check_no_repeated_flag(flags: &[(&str, String)], merged_args: &Val
 ///
 /// # Errors
 /// Fails if `cluster.oidc.ca` is not a valid certificate.
-pub fn api_server_files(cluster: &Cluster) -> Result<Vec<(&'static str, String)>> {
-    let mut files = Vec::new();
+pub fn api_server_files(cluster: &Cluster) -> Result<Vec<(String, String)>> {
+    let mut files: Vec<_> =
+        cluster.api_server.files.iter().map(|(name, text)| (file_path(name), text.clone())).collect();
+    if let Some(level) = cluster.pod_security {
+        files.push((file_path(ApiServer::POD_SECURITY_FILE), yaml_writer::to_yaml(&admission_config(level))));
+    }
     if let Some(audit) = &cluster.audit {
-        files.push((AUDIT_POLICY, yaml_writer::to_yaml(&audit_policy(audit))));
+        files.push((AUDIT_POLICY.into(), yaml_writer::to_yaml(&audit_policy(audit))));
     }
     if let Some(pem) = cluster.oidc.as_ref().and_then(|oidc| oidc.ca.as_ref()) {
         x509::parse_certificates(pem.as_bytes())
             .map_err(|error| Error::Invalid(format!("cluster.oidc.ca: {error}")))?;
-        files.push((OIDC_CA, format!("{}\n", pem.trim_end())));
+        files.push((OIDC_CA.into(), format!("{}\n", pem.trim_end())));
     }
     Ok(files)
+}
+
+/// `enforce` refuses only pods. `warn` tells the person who applies their Deployment.
+fn admission_config(level: PodSecurity) -> Value {
+    let configuration = json!({
+        "apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration",
+        "defaults": {"enforce": level, "warn": level},
+        "exemptions": {"namespaces": ["kube-system"]},
+    });
+    json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
+        "plugins": [{"name": "PodSecurity", "configuration": configuration}]})
 }
 
 fn audit_policy(audit: &Audit) -> Value {

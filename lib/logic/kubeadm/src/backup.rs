@@ -96,6 +96,8 @@ pub fn read_files(node: &NodeRoot, metadata: &Metadata) -> Result<Vec<NodeFile>>
     let mut paths = BTreeSet::from([format!("{}/ca.crt", metadata.certificates_dir)]);
     paths.extend(metadata.encryption_config.clone());
     list_files(node, &metadata.certificates_dir, MAX_DIRECTORY_DEPTH, &mut paths)?;
+    // These files may name each other.
+    list_files(node, platform::ApiServer::FILES_DIR, 0, &mut paths)?;
     let flags = api_server.args().filter_map(|arg| arg.split('=').next());
     let input_flags = flags.filter(|flag| {
         *flag != "--log-file" && INPUT_FLAG_ENDINGS.iter().any(|ending| flag.ends_with(ending))

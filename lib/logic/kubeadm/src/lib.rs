@@ -6,7 +6,7 @@
 //!   joining node needs, and stores it in a private file.
 //! - [`cluster_info`] fetches and verifies the `ConfigMap` that token-based discovery uses.
 //! - [`NodeRoot`] reads a node's files to find its [`Stage`], and [`NodeChecker`] runs preflight checks.
-//! - [`api_server_files`] renders the audit policy and the OIDC CA; [`encryption`] holds the keys of Secrets.
+//! - [`api_server_files`] renders the files that flags name; [`encryption`] holds the keys of Secrets.
 //! - [`Invocation`] runs kubeadm.
 //! - [`static_pod`] stops, starts and inspects the static pods of a control plane, and [`backup`] collects
 //!   its identity and keys. [`hold`] keeps new requests away while a server stops.

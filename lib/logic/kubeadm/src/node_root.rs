@@ -218,12 +218,19 @@ impl NodeRoot {
     pub fn list_directory(&self, directory: &str) -> Result<Vec<String>> {
         let path = files::resolve_in_root(&self.root, Path::new(directory))?;
         let entries = match fs::read_dir(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.map_err(|source| io_error(&path, source))?,
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            entries => Some(entries.map_err(|source| io_error(&path, source))?),
         };
-        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        let names =
+            entries.into_iter().flatten().map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         let mut names =
             names.collect::<std::io::Result<Vec<_>>>().map_err(|source| io_error(&path, source))?;
+        for (staged, content) in &self.overlay {
+            if let Some((_, name)) = staged.rsplit_once('/').filter(|(parent, _)| *parent == directory) {
+                names.retain(|other| other != name);
+                names.extend(content.as_ref().map(|_| name.to_owned()));
+            }
+        }
         names.sort();
         Ok(names)
     }

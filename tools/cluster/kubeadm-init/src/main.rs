@@ -323,9 +323,9 @@ fn apply(
     let new_keyring = new_keyring(ctx)?;
     ctx.node_root.start_run(Operation::Init).context("beginning")?;
     let mut files = kubeadm::api_server_files(&ctx.platform.cluster).context("reading the platform")?;
-    files.extend(new_keyring.map(|keyring| (ENCRYPTION_CONFIG, keyring.to_yaml())));
+    files.extend(new_keyring.map(|keyring| (ENCRYPTION_CONFIG.into(), keyring.to_yaml())));
     for (path, content) in files {
-        ctx.node_root.write_text(path, &content).context("writing the API server's files")?;
+        ctx.node_root.write_text(&path, &content).context("writing the API server's files")?;
     }
     let mut steps = StepReporter::new(out);
     if let Err(failure) = invocation.run() {

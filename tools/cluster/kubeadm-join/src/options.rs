@@ -164,7 +164,7 @@ impl JoinContext {
             return Ok(());
         }
         let mut files = kubeadm::api_server_files(&self.platform.cluster).context("reading the platform")?;
-        files.extend(self.keyring.as_ref().map(|keyring| (ENCRYPTION_CONFIG, keyring.to_yaml())));
+        files.extend(self.keyring.as_ref().map(|keyring| (ENCRYPTION_CONFIG.into(), keyring.to_yaml())));
         files
             .iter()
             .try_for_each(|(path, content)| self.node_root.write_text(path, content))

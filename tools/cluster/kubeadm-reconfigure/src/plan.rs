@@ -259,7 +259,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns the changes to the audit policy, the OIDC CA and the encryption keys.
+    /// Returns the changes to the files that the API server's flags name.
     fn api_server_files(&self, desired: &DesiredSettings) -> cli::Result<Files> {
         let wanted =
             kubeadm::api_server_files(&self.node.platform.cluster).context("reading the platform")?;

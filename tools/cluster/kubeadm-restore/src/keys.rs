@@ -151,9 +151,11 @@ fn is_key_of(key: &[u8], certificate: &[u8]) -> bool {
 /// Without a manifest, any file may be needed.
 fn is_read_by_api_server(node: &Node, path: &str) -> bool {
     node.api_server.as_ref().is_none_or(|api| {
-        api.args().any(|arg| {
-            api.host_path(arg.split_once('=').map_or(arg, |(_, value)| value)).as_deref() == Some(path)
-        })
+        let is_document_file = Path::new(path).starts_with(platform::ApiServer::FILES_DIR);
+        (is_document_file && api.host_path(path).is_some())
+            || api.args().any(|arg| {
+                api.host_path(arg.split_once('=').map_or(arg, |(_, value)| value)).as_deref() == Some(path)
+            })
     })
 }
 

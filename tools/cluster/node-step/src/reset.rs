@@ -5,6 +5,7 @@ use std::fs;
 use clap::{Args as Group, ValueEnum};
 use cli::{Context, Error};
 use cluster_records::NodeIdentity;
+use platform::ApiServer;
 use records::Action;
 
 use crate::step::{ADMIN_CONF, CA_CERTIFICATE, KUBELET_CONF, Result, Step, exists, failure, read_file, text};
@@ -58,6 +59,9 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
         "/var/lib/kubelet/config.yaml",
         PENDING,
     ];
+    if read_file("/etc/kubernetes/manifests/kube-apiserver.yaml").contains(ApiServer::FILES_VOLUME) {
+        remove(step, &[ApiServer::FILES_DIR])?;
+    }
     let has_keys = list("/etc/kubernetes/pki").iter().any(|path| path.rsplit('.').next() == Some("key"));
     if has_keys || traces.into_iter().any(exists) {
         step.change("/etc/kubernetes", Action::Delete, |step| reset_kubeadm(step, args.keep))?;

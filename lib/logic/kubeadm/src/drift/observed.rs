@@ -149,6 +149,12 @@ pub(super) fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<
             settings.extend(node.read_text(path)?.map(|content| settings::file_setting(path, &content)));
         }
     }
+    if settings.contains_key(&format!("volume {}", platform::ApiServer::FILES_VOLUME)) {
+        for name in node.list_directory(platform::ApiServer::FILES_DIR)? {
+            let path = crate::api_server::file_path(&name);
+            settings.extend(node.read_text(&path)?.map(|content| settings::file_setting(&path, &content)));
+        }
+    }
     // The kubelet reads every file that is not hidden, so a backup copy may run instead.
     let manifest_name = format!("{}.yaml", source.check_name());
     for name in node
