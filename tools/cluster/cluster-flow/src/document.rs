@@ -21,7 +21,8 @@ impl Document {
     pub(crate) fn read(path: &Path) -> cli::Result<Self> {
         let (mut platform, text) = Input::File(path.to_owned())
             .parse_document(|text| platform::parse(text).map(|platform| (platform, text.to_owned())))?;
-        let has_values = platform.addons.iter().any(|addon| !addon.values.is_empty());
+        let has_values =
+            platform.addons.iter().any(|addon| !addon.values.is_empty() || !addon.secret_values.is_empty());
         let host_text = if has_values {
             serde_json::to_string(&platform.without_addons()).invalid("printing the document")?
         } else {

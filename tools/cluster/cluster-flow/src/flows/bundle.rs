@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use cli::Context;
 use records::Status;
+use serde_json::Value;
 
 use crate::hosts::Hosts;
 use crate::local::check_writable;
@@ -78,13 +79,29 @@ impl Part<Args> for Collect {
 
 fn redacted_document(run: &mut Run) -> Outcome<String> {
     let document = run.local_output(&["inventory", "normalise", &run.work.snapshot()])?;
+    let mut document: Value = serde_json::from_str(&document).invalid("reading the document")?;
+    for addon in document.get_mut("addons").and_then(Value::as_array_mut).into_iter().flatten() {
+        addon.get_mut("values").into_iter().for_each(mask_values);
+        addon.get_mut("secret_values").into_iter().for_each(mask_values);
+    }
+    document.pointer_mut("/cluster/api_server/files").into_iter().for_each(mask_values);
     let (document, script) =
-        (run.work.write("platform.json", document)?, run.work.write("redact.sh", SCRIPT)?);
+        (run.work.write("platform.json", format!("{document}\n"))?, run.work.write("redact.sh", SCRIPT)?);
     let reply = run.local_silently(&["bash", &script, "redact"], Some(&document))?;
     if reply.status == 0 {
         Ok(reply.text)
     } else {
         run.refuse(3, format!("redacting the document: {}", reply.messages))
+    }
+}
+
+/// Keeps only the keys, since their names do not tell which value is a password.
+fn mask_values(value: &mut Value) {
+    match value {
+        Value::Object(entries) => entries.values_mut().for_each(mask_values),
+        Value::Array(items) => items.iter_mut().for_each(mask_values),
+        Value::String(_) | Value::Number(_) => *value = "***".into(),
+        Value::Bool(_) | Value::Null => {}
     }
 }
 

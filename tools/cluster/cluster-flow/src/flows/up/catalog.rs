@@ -57,10 +57,26 @@ impl Renderer<'_> {
             _ => json!({}),
         };
         merge(&mut values, json!(self.addon.values));
+        let mut secret_values = json!(self.addon.secret_values);
+        self.read_secrets(&mut secret_values)?;
+        merge(&mut values, secret_values);
         if self.addon.is_built_in && self.platform.cluster.failover == Failover::Fast {
             failover::add_values(&mut values, &self.addon.name, self.platform);
         }
         Ok(values)
+    }
+
+    /// Replaces each reference with its secret.
+    fn read_secrets(&self, value: &mut Value) -> cli::Result<()> {
+        match value {
+            Value::Object(entries) => entries.values_mut().try_for_each(|value| self.read_secrets(value))?,
+            Value::Array(items) => items.iter_mut().try_for_each(|item| self.read_secrets(item))?,
+            Value::String(text) if Addon::secret_reference(text).is_some() => {
+                [*text, _] = (self.read_login)(&Login { token: Some(text.clone()), ..Login::default() })?;
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Returns the manifest of an add-on that has no chart.
@@ -148,6 +164,11 @@ impl Renderer<'_> {
                 json!({"global": {"domain": host}, "configs": {"params": {"server.insecure": true}},
                 "server": {"ingress": {"enabled": true, "tls": url.starts_with("https://")}}}),
             );
+            // Traefik serves an Ingress on all its ports, whatever `tls` says.
+            if url.starts_with("https://") && self.platform.built_in_addon("traefik").is_some() {
+                values["server"]["ingress"]["annotations"] =
+                    json!({"traefik.ingress.kubernetes.io/router.entrypoints": "websecure"});
+            }
         }
         Ok(values)
     }
