@@ -92,6 +92,36 @@ expect 0 up
 kubectl get crd queues.example.org || fail "a definition was deleted with its data"
 proved "objects that leave a manifest are deleted, unless they hold data"
 
+cat >chart/templates/settings.yaml <<'END'
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: settings}
+data:
+  url: {{ printf "pg://shop:%s@db" .Values.db.word | quote }}
+  licence: {{ .Values.db.licence | b64enc }}
+  {{ if eq .Values.db.word "marker-refused" }}{{ fail (print "too weak: " .Values.db.word) }}{{ end }}
+END
+addons "$operator, {name: shop, namespace: shop, chart: chart, values: {db: {licence: marker-licence}}, secret_values: {db: {word: 'env:WORD'}}}"
+assert_no_marker() { ! grep -ra -e marker- -e "$(printf marker | base64)" -e 73915528 "$OUT" "$ERR" "$@" || fail "a value was shown"; }
+expect 2 up apply
+assert_stderr env:WORD
+WORD=marker-old expect 0 up apply
+assert_no_marker
+[ "$(kubectl -n shop get configmap settings -o 'jsonpath={.data.url}')" = pg://shop:marker-old@db ] || fail "the chart lacks its secret"
+WORD=marker-new expect 1 up plan
+assert_records 'any(.path == "add-on shop" and (.diff | contains("+  url: ")))' && assert_no_marker
+WORD=marker-refused expect 1 up apply
+assert_records 'any(.check == "addon-ready" and (.current | contains("too weak")))' && assert_no_marker
+expect 0 flow cluster-bundle --out "$WORK/bundle.tar.gz" "$WORK/platform.yaml"
+mkdir bundle && tar -xf bundle.tar.gz -C bundle
+grep -q licence bundle/*/platform.json || fail "the bundle lacks the keys of the values"
+assert_no_marker bundle
+printf 'apiVersion: v1\nkind: Secret\nmetadata: {name: pin}\nstringData: {pin: 73915528}\n' >pin.yaml
+addons "{name: pin, manifest: pin.yaml, timeout_s: 3}"
+expect 1 up apply
+assert_records 'any(.check == "addon-invalid" and (.current | contains("stringData")))' && assert_no_marker
+proved "a chart gets a secret by reference; no value is in a diff, an error or a bundle"
+
 kubectl create configmap theirs --from-literal a=theirs
 echo '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "theirs"}, "data": {"a": "ours"}}' >theirs.json
 addons "{name: theirs, manifest: theirs.json}"

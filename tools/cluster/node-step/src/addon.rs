@@ -15,11 +15,11 @@ use records::{Action, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::chart;
 use crate::objects::{Object, Objects, condense, has_objects, lines, may_hold_data, parse};
 use crate::step::{
     ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
 };
+use crate::{chart, redact};
 
 /// A file for each installed add-on, by which cluster-up knows to look for leftovers.
 const MARKERS: &str = "/var/lib/bareplane/addons";
@@ -176,7 +176,9 @@ impl Addon<'_, '_> {
 
     fn refuse(&self, check: &'static str, current: &str, why: &str, fix: &str) -> Stop {
         let finding = self.step.finding(check, &format!("add-on {}: {why}", self.args.name), fix);
-        Finding { current: (!current.is_empty()).then(|| current.to_owned()), ..finding }.into()
+        let values = serde_json::from_str(&read_file(&self.file("values"))).unwrap_or_default();
+        Finding { current: (!current.is_empty()).then(|| redact::message(current, &values)), ..finding }
+            .into()
     }
 
     fn timeout(&self) -> Duration {
@@ -249,7 +251,7 @@ impl Addon<'_, '_> {
         }
         Ok(Some((
             if recorded.is_some() { Action::Update } else { Action::Create },
-            diff.filter(|it| !it.is_empty()),
+            diff.filter(|it| !it.is_empty()).map(|it| if kind == "chart" { redact::diff(&it) } else { it }),
         )))
     }
 

@@ -33,6 +33,8 @@ mod kubeconfig;
 mod node_groups;
 mod objects;
 mod packages;
+mod pod_security;
+mod redact;
 mod reset;
 mod sources;
 mod step;
@@ -81,6 +83,8 @@ enum Command {
     Join(WithMode<cluster::JoinArgs>),
     /// Give nodes the labels and taints of their groups
     NodeGroups(WithMode<node_groups::Args>),
+    /// Exempt namespaces from Pod Security; `check` names the pods that it would refuse
+    PodSecurity(WithMode<pod_security::Args>),
     /// Apply a manifest to the cluster
     Manifest(WithMode<cluster::Manifest>),
     /// Replace a DNS pod if all run on one node, although another is ready
@@ -150,6 +154,7 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::Renew(call) => call.run(step, |step, args| args.run(step, "renew")),
         Command::Join(call) => call.run(step, |step, args| args.run(step, step.verb())),
         Command::NodeGroups(call) => call.run(step, node_groups::run),
+        Command::PodSecurity(call) => call.run(step, pod_security::run),
         Command::Manifest(call) => call.run(step, cluster::apply_manifest),
         Command::SpreadDns(call) => call.run(step, |step, ()| cluster::spread_dns(step)),
         Command::Addon(call) => call.run(step, addon::run),

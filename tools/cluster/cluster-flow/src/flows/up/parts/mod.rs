@@ -15,6 +15,7 @@ mod network;
 mod nodes;
 mod offsite;
 mod packages;
+mod pod_security;
 mod recheck;
 mod reconfigure;
 mod renewal;
@@ -35,10 +36,11 @@ use super::Up;
 use crate::part::{ListedPart, Parts};
 use crate::run::Run;
 
-/// The first and the last have no name, and belong to every run.
+/// Those without a name belong to every run.
 const PARTS: &Parts<Up> = &[
     &commands::InstallCommands,
     &hosts::HostsFile,
+    &pod_security::PodSecurity::OfRunningCluster,
     &upgrade::Upgrade,
     &repositories::Repositories,
     &packages::Packages,
@@ -47,6 +49,7 @@ const PARTS: &Parts<Up> = &[
     &balancers::Balancers,
     &reconfigure::Reconfigure,
     &init::Init,
+    &pod_security::PodSecurity::OfNewCluster,
     &join::Join,
     &groups::Groups,
     &network::Network,
