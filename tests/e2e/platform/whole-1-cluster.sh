@@ -5,7 +5,7 @@
 # Needs: root, need_platform
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
-uses platform
+uses platform settings
 platform_lab
 
 expect 0 guide 1
@@ -50,6 +50,15 @@ assert_records '[.[0].items[].spec.nodeName] | unique | length == 2'
 expect 0 kubectl get pods -A -l 'app in (traefik, speaker)' -o json
 assert_records '[.[0].items[].status.qosClass] | unique == ["Burstable"]'
 proved "one run builds the cluster from a mirror with a login; the nodes joined before there was a pod network"
+
+assert_privileged_pod_refused --namespace ingress
+create_secret marker
+assert_encrypted marker secretbox key1
+for name in cp1 cp2 cp3; do
+  expect 1 hosts exec $name grep -ra marker-in-clear /var/lib/etcd /var/log/kubernetes/audit
+  within 60 hosts exec $name grep -q '"verb":"get".*"name":"marker"' /var/log/kubernetes/audit/audit.log
+done
+proved "each API server refuses a privileged pod and logs who reads a Secret, whose value is not in etcd's files"
 
 switch_on '.cluster.backup, .monitoring, .logging["keep", "shipper"], (.endpoints, .logins)["zabbix", "elasticsearch", "kibana"], .logins["backup", "bmc"]'
 edit_document '.logins.backup.user = env.AWS_ACCESS_KEY_ID | (.hosts[] | select(.name == "w1")).bmc = {$address}' --arg address "$BMC_ADDRESS"

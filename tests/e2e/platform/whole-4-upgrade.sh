@@ -5,7 +5,7 @@
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
 uses platform
-uses operations
+uses operations settings
 platform_lab 2
 
 eventually 120 page
@@ -14,6 +14,7 @@ expect 0 as_client guide 10
 cp "$OUT" "$WORK/observed.ndjson"
 [ "$(observation '.command_status == 0 and all(., .applications[0]; .requests > 0 and .failed == 0)')" = true ] || fail "$(observation_text)"
 upgrade_is_done || fail "the versions are: $(kubectl get nodes)"
+assert_privileged_pod_refused
 proved "the upgrade took $(observation '.elapsed_ms / 1000 | round') s: $(observation_text)"
 
 # Each pod numbers its requests, so a lost or repeated line shows within a pod, and a lost end in the total.

@@ -7,6 +7,7 @@
 uses platform platform/faults
 WITHOUT_OBSERVERS=yes platform_lab 2
 eventually 120 page
+expect 0 kubectl label --dry-run=server --warnings-as-errors namespace shop pod-security.kubernetes.io/enforce=restricted
 
 expect 0 kubectl cordon w2
 expect 0 kubectl -n shop delete pods --field-selector spec.nodeName=w2

@@ -64,8 +64,9 @@
 //! - `urls`: those of `monitoring.urls` respond to a control plane, and their certificates stay valid.
 //! - `pipelines`: on hosts with the units of dag-render(1), no step has failed, is stopped or keeps restarting.
 //!
-//! Last come notes on single points of failure, from the check redundancy of cluster-verify(1). As records they are
-//! findings with the severity `info`. They affect neither an area's status nor the exit status, and Zabbix gets none.
+//! Last come notes on single points of failure, from the check redundancy of cluster-verify(1), and one on the
+//! protections that the document leaves off. As records they are findings with the severity `info`.
+//! They affect neither an area's status nor the exit status, and Zabbix gets none.
 //!
 //! `--format html` prints a page, and `prometheus` the gauge `bareplane_area_status` for a textfile collector.
 //! `zabbix` prints values for zbx-send(1), for a site without the section `monitoring`. Create a Zabbix host with the

@@ -18,6 +18,15 @@ cluster:
   cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
   # A silent node loses its traffic after 20 s, and its pods 30 s later. `standard` waits 50 s, then 5 minutes.
   failover: fast
+  # Secrets are encrypted in etcd, and requests to the API are logged on each control plane.
+  encryption: {}
+  audit: {}
+  # Privileged pods are refused. An add-on that needs them gets `privileged: true`.
+  pod_security: baseline
+  # From the CIS benchmark. A pod's token then expires after an hour, so its client must read the file again.
+  api_server: {flags: {profiling: false, service-account-extend-token-expiration: false}}
+  controller_manager: {flags: {profiling: false}}
+  scheduler: {flags: {profiling: false}}
 # @upkeep@
 #  registry_mirrors: {docker.io: ["https://mirror.lan"]}
 #  node_groups: [{select: "name=w3", labels: {disk: ssd}, taints: ["dedicated=db:NoSchedule"]}]

@@ -8,6 +8,7 @@ mod backups;
 mod causes;
 mod cluster;
 mod components;
+mod hardening;
 pub(crate) mod monitor;
 mod operation;
 mod probes;

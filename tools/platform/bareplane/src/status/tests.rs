@@ -172,3 +172,12 @@ fn hosts_with_an_older_cluster_verify_keep_their_status() {
     let report = judge("rollouts", &[("cp1", output)], Vec::new());
     assert_eq!((report.status(), &*report.notes[0].check), (Status::Pass, "redundancy-not-checked"));
 }
+
+#[test]
+fn a_document_without_protections_gets_one_note() {
+    let output = "workloads\texit 0\napplications\texit 0\n";
+    let report = judge("rollouts", &[("cp1", output)], Vec::new());
+    let notes: Vec<_> = report.notes.iter().filter(|note| note.check == "not-hardened").collect();
+    assert_eq!((report.status(), notes.len()), (Status::Pass, 1));
+    assert!(["encryption", "audit", "pod_security"].iter().all(|key| notes[0].why.contains(key)));
+}

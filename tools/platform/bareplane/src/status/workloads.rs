@@ -16,6 +16,7 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
         return report;
     };
     report.notes = super::redundancy::notes(survey);
+    report.notes.extend(super::hardening::note(survey));
     // Most clusters have no Argo CD.
     let is_complete = |probe: &Probe| {
         probe.status == Some(0)
