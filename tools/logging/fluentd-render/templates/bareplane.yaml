@@ -18,6 +18,9 @@
             - /var/log/pods/*/*/*.log
 {% include "container.yaml" %}
 {% include "own.yaml" %}
+          # A node that shuts down stops its critical pods together, and deletes their logs. Read those to their end.
+          # They have 10 s, and Traefik serves for 5 of them.
+          lifecycle: {preStop: {exec: {command: [sleep, "7"]}}}
           livenessProbe:
             exec: {command: [sh, -c, 'test -n "$(find /state/pods.prom -mmin -5)"']}
             periodSeconds: 60
