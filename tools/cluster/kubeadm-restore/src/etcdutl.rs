@@ -36,11 +36,13 @@ pub(crate) fn run(
 
 /// Mounts the image, and returns its program. The image is pulled if the host's disk is new.
 fn mount(image: &str, deadline: Instant) -> cli::Result<PathBuf> {
-    let stored_names = ctr(&["list", "--quiet"], deadline)?;
-    let stored_name = find_image(&stored_names, image);
-    if stored_name.is_none() {
-        ctr(&["pull", "--hosts-dir", "/etc/containerd/certs.d", image], deadline)?;
+    let mut stored_names = ctr(&["list", "--quiet"], deadline)?;
+    if find_image(&stored_names, image).is_none() {
+        cri::ensure_image(image, deadline)
+            .map_err(|error| Error::unavailable(format!("pulling {image}"), error.to_string()))?;
+        stored_names = ctr(&["list", "--quiet"], deadline)?;
     }
+    let stored_name = find_image(&stored_names, image);
     // A killed run leaves its mount behind.
     unmount();
     fs::create_dir_all(MOUNT_POINT).context(format!("creating {MOUNT_POINT}"))?;

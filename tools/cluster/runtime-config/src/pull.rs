@@ -3,7 +3,7 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cli::Context;
 use node::Machine;
@@ -13,20 +13,20 @@ use crate::desired::DesiredConfig;
 use crate::managed_files;
 
 const TIMEOUT: Duration = Duration::from_mins(2);
-const CRI_ENDPOINT: &str = "--runtime-endpoint=unix:///run/containerd/containerd.sock";
 
 /// Returns the reason why the image is missing and cannot be pulled, if so.
 ///
-/// crictl uses the running containerd's logins, proxy and mirrors. ctr then tries those of the document, which
-/// may change together with the image.
+/// The CRI uses the running containerd's logins, proxy and mirrors. ctr then tries the proxy and mirrors of the document,
+/// which may change together with the image.
 pub(crate) fn failure(
     image: &str,
     registry_dir: &str,
     desired: &DesiredConfig,
 ) -> cli::Result<Option<String>> {
+    let Err(cri_error) = cri::ensure_image(image, Instant::now() + TIMEOUT) else { return Ok(None) };
     let mut last_message = None;
-    let mut run = |program: &str, args: &[&str]| {
-        let mut command = Command::new(program);
+    let mut ctr = |args: &[&str]| {
+        let mut command = Command::new("ctr");
         command.args(args).envs(desired.proxy_variables.iter().cloned());
         let output = process::run(&mut command, &RunOptions::with_timeout(TIMEOUT)).ok()?;
         if !output.exit.success() {
@@ -35,10 +35,8 @@ pub(crate) fn failure(
         }
         output.exit.success().then_some(output.stdout)
     };
-    let stored = run("ctr", &["--namespace=k8s.io", "images", "list", "--quiet"]).unwrap_or_default();
-    if String::from_utf8_lossy(&stored).lines().any(|name| name == image)
-        || ["inspecti", "pull"].iter().any(|verb| run("crictl", &[CRI_ENDPOINT, verb, image]).is_some())
-    {
+    let stored = ctr(&["--namespace=k8s.io", "images", "list", "--quiet"]).unwrap_or_default();
+    if String::from_utf8_lossy(&stored).lines().any(|name| name == image) {
         return Ok(None);
     }
     let staged = tempfile::tempdir().context("staging the mirrors")?;
@@ -55,11 +53,9 @@ pub(crate) fn failure(
     // Since 2.0, ctr leaves the pull to the daemon, which has the old proxy.
     args.extend((desired.release.major >= 2).then_some("--local"));
     args.push(image);
-    if run("ctr", &args).is_some() {
+    if ctr(&args).is_some() {
         return Ok(None);
     }
-    if last_message.is_none() {
-        cli::warn(format!("neither ctr nor crictl is installed: {image} was not pulled"));
-    }
-    Ok(last_message)
+    let messages: Vec<_> = [cri_error.to_string()].into_iter().chain(last_message).collect();
+    Ok(Some(messages.join("; ")))
 }
