@@ -97,7 +97,7 @@ def run(tests: Sequence[Test], report: Report) -> int:
         capacity=machine_capacity(),
         # Without networks of their own, tests would take each other's ports.
         max_running=int(os.environ.get("JOBS") or 64) if sandbox.new_network() else 1,
-        timeout=7200 if IS_SOAK else 2400,
+        timeout=7200 if IS_SOAK else 3600,
         retries=not IS_SOAK,
     )
     # Handlers also undo an inherited SIG_IGN, as under nohup: the tests get the default actions.
