@@ -10,6 +10,7 @@
 #   registry_cut DIR HOST:PORT BYTES TIMES
 #                           starts a proxy at CUT_REGISTRY that drops the connection TIMES times, after BYTES from the client
 #   registry_down DIR       stops all of them
+#   signing_keys NAME       writes NAME.key and NAME.pub
 #   store_up DIR            configures buildah's storage through the environment
 #   need_docker, docker_up DIR, docker_down DIR
 #                           Docker Engine on a private socket, without networking
@@ -122,6 +123,10 @@ registry_down() {
     wait_child 120 "$(cat "$file")" 2>/dev/null || true
     rm -f "$file"
   done
+}
+
+signing_keys() {
+  openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$1.key" && openssl pkey -in "$1.key" -pubout -out "$1.pub"
 }
 
 store_up() {

@@ -82,14 +82,20 @@ pub fn copy(
 fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, plan: &CopyPlan) -> Result<()> {
     let root = &source.root;
     let version = name.unwrap_or(root.digest.as_str());
-    let mut tagged_digest = repository.digest(version)?;
+    let mut tagged_digest = repository.digest(version);
     let is_new = plan.documents.iter().any(|(document, _)| document.digest == root.digest);
-    if !is_new && tagged_digest.as_ref() != Some(&root.digest) {
+    let is_elsewhere =
+        tagged_digest.as_ref().map_or_else(Error::is_withheld, |found| found.as_ref() != Some(&root.digest));
+    if !is_new && is_elsewhere {
         repository.push_manifest(root, &source.read_document(root)?, version, None)?;
-        tagged_digest = repository.digest(version)?;
+        tagged_digest = repository.digest(version);
+    }
+    if tagged_digest.as_ref().is_err_and(Error::is_withheld) {
+        // The digest in the response to the upload was checked.
+        return Ok(());
     }
     let context = format!("{repository:?} {version}");
-    match tagged_digest {
+    match tagged_digest? {
         Some(tagged_digest) if tagged_digest == root.digest => Ok(()),
         Some(tagged_digest) => {
             Err(Error::DigestMismatch { context, expected: root.digest.clone(), found: tagged_digest })
@@ -116,7 +122,10 @@ impl CopyPlan {
         }
         let document_bytes = source.read_document(document)?;
         let is_present = match target {
-            CopyTarget::Registry(repository) => repository.digest(document.digest.as_str())?.is_some(),
+            CopyTarget::Registry(repository) => match repository.digest(document.digest.as_str()) {
+                Err(error) if error.is_withheld() => false,
+                found => found?.is_some(),
+            },
             _ => false,
         };
         if document.is_index() {

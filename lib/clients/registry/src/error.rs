@@ -87,6 +87,17 @@ impl Error {
         }
     }
 
+    /// Whether the registry has the manifest, but a policy forbids reading it. Harbor withholds unsigned, unscanned or
+    /// vulnerable images in this way, even from the client that has pushed them.
+    pub fn is_withheld(&self) -> bool {
+        self.status() == Some(412)
+    }
+
+    /// Whether a write may have broken a rule of the registry, such as immutable tags or a list of media types.
+    pub fn is_rejected(&self) -> bool {
+        matches!(self.status(), Some(400 | 401 | 403 | 409 | 412 | 415))
+    }
+
     /// Returns the HTTP status of a rejected request.
     pub(crate) fn status(&self) -> Option<u16> {
         match self {
@@ -111,6 +122,10 @@ impl Fault for Error {
 
     fn hint(&self) -> Option<String> {
         match self {
+            _ if self.is_withheld() => Some(
+                "a rule of the project forbids this: immutable tags, or only signed or scanned images"
+                    .to_owned(),
+            ),
             // The general advice, to write http://, does not apply to the name of an image.
             Self::Request { source, .. } if is_plain_http_server(source) => {
                 Some("if the registry has no TLS, name it with --plain-http HOST".to_owned())

@@ -206,7 +206,9 @@ impl Remote {
             .map_err(with_context(&call.describe()))?;
         upload.url =
             self.host.resolve_location(&call.url, response.location.as_deref().unwrap_or_default())?;
-        let received_bytes = response.received_bytes.unwrap_or(end);
+        // ECR repeats the first chunk's range. If a chunk was really lost, the commit fails on the digest.
+        let is_current = |bytes: &u64| upload.offset == 0 || *bytes > upload.offset;
+        let received_bytes = response.received_bytes.filter(is_current).unwrap_or(end);
         if received_bytes <= upload.offset || received_bytes > end {
             let reason = format!("it has {received_bytes} bytes after {end} were sent");
             return Err(Error::InvalidResponse { context: call.describe(), reason });

@@ -185,6 +185,11 @@ impl Repository {
         self.origin()?.push_manifest(manifest, bytes, version, supersedes)
     }
 
+    /// Passes a warning to the command.
+    pub fn warn(&self, message: &str) {
+        (self.config.warn)(message);
+    }
+
     pub(crate) fn is_origin(&self, route: &Route) -> bool {
         std::ptr::eq(route, &raw const self.routes[self.routes.len() - 1])
     }

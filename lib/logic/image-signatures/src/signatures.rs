@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Read;
+use std::time::SystemTime;
 
 use data_encoding::BASE64;
 use fault::{Fault, FaultKind};
@@ -21,6 +22,8 @@ const SIGNATURE_ARTIFACT_TYPE: &str = "application/vnd.dev.cosign.artifact.sig.v
 const SIGNATURE_ANNOTATION: &str = "dev.cosignproject.cosign/signature";
 /// Manifest annotation that holds the predicate type of a bundle.
 const PREDICATE_ANNOTATION: &str = "dev.sigstore.bundle.predicateType";
+/// Manifest annotation that holds the time of signing.
+const CREATED_ANNOTATION: &str = "org.opencontainers.image.created";
 /// Size limit of a signed payload. Larger layers are ignored.
 const MAX_PAYLOAD_BYTES: u64 = 64 << 10;
 /// Limit for the referrers of an image, and for the layers of a manifest, that are examined.
@@ -121,10 +124,52 @@ impl<'a> Signatures<'a> {
     /// Fails if there is no such image, or the registry rejects the signature.
     pub fn add(&self, key: &PrivateKey) -> Result<SignatureStatus> {
         let not_found = || oci::Error::Unreadable(format!("there is no image {}", self.digest));
-        let (image, _) = self.repository.manifest(self.digest.as_str())?.ok_or_else(not_found)?;
-        if !self.has_bundle(&key.public())? {
-            self.write_bundle(&image, key)?;
+        let mut manifest = self.repository.manifest(self.digest.as_str());
+        if manifest.as_ref().is_err_and(registry::Error::is_withheld) {
+            // A referrer needs the manifest's size, which such a registry tells only of a signed image.
+            let status = self.add_to_tag(None, key)?;
+            manifest = self.repository.manifest(self.digest.as_str());
+            if manifest.as_ref().is_err_and(registry::Error::is_withheld) {
+                self.repository.warn("the registry withholds the image, so it gets no bundle for cosign 3");
+                return Ok(status);
+            }
         }
+        self.add_to(&manifest?.ok_or_else(not_found)?.0, key)
+    }
+
+    /// Like [`Signatures::add`], for an image whose descriptor is known. If the registry's rules allow only one
+    /// format, a warning names the other.
+    ///
+    /// # Errors
+    /// Fails if the registry does not respond, or rejects both formats.
+    pub fn add_to(&self, image: &Descriptor, key: &PrivateKey) -> Result<SignatureStatus> {
+        let image = Descriptor::new(&image.media_type, image.digest.clone(), image.size);
+        let bundle = if self.has_bundle(&key.public())? { Ok(()) } else { self.write_bundle(&image, key) };
+        let rejected_bundle = match bundle {
+            Err(error) if !error.is_rejected() => return Err(error),
+            bundle => bundle.err(),
+        };
+        let (format, error) = match (self.add_to_tag(Some(&image), key), rejected_bundle) {
+            (Ok(_), Some(error)) => ("the bundle for cosign 3", error),
+            (Err(error), None) if error.is_rejected() => ("the signature for cosign 2", error),
+            (result, _) => return result,
+        };
+        let status @ SignatureStatus::Signed(_) = self.verify(&key.public())? else { return Err(error) };
+        self.repository
+            .warn(&format!("the image is signed, but the registry has rejected {format}: {error}"));
+        Ok(status)
+    }
+
+    /// Returns the time at which the last signature was added, in RFC 3339. It is not itself signed.
+    ///
+    /// # Errors
+    /// Fails if the registry does not respond.
+    pub fn signed_at(&self) -> Result<Option<String>> {
+        let found = self.repository.manifest(&signature_tag(self.digest))?;
+        Ok(found.and_then(|(_, bytes)| Manifest::parse(&bytes).ok()?.annotations.remove(CREATED_ANNOTATION)))
+    }
+
+    fn add_to_tag(&self, image: Option<&Descriptor>, key: &PrivateKey) -> Result<SignatureStatus> {
         let name = format!("{}/{}", self.image.registry, self.image.repository);
         let claim =
             payload::claim(&name, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
@@ -147,7 +192,7 @@ impl<'a> Signatures<'a> {
             layers.push(layer.clone());
             // The next iteration checks that no concurrent writer has overwritten this write.
             self.write_signature_manifest(
-                &image,
+                image,
                 layers,
                 previous_manifest.map(|(descriptor, _)| descriptor.digest).as_ref(),
             )?;
@@ -196,7 +241,7 @@ impl<'a> Signatures<'a> {
 
     fn write_signature_manifest(
         &self,
-        image: &Descriptor,
+        image: Option<&Descriptor>,
         layers: Vec<Descriptor>,
         previous_digest: Option<&Digest>,
     ) -> Result<()> {
@@ -214,8 +259,11 @@ impl<'a> Signatures<'a> {
             artifact_type: Some(SIGNATURE_ARTIFACT_TYPE.to_owned()),
             config: config_descriptor,
             layers,
-            subject: Some(image.clone()),
-            annotations: BTreeMap::new(),
+            subject: image.cloned(),
+            annotations: BTreeMap::from([(
+                CREATED_ANNOTATION.to_owned(),
+                humantime::format_rfc3339_millis(SystemTime::now()).to_string(),
+            )]),
         })?;
         let manifest_descriptor = Descriptor::from_content(media_type::MANIFEST, &manifest);
         self.repository.push_manifest(

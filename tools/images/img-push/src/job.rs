@@ -7,7 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Error, Out, Progress};
-use image_records::Push;
+use image_records::{Push, Signature};
+use image_signatures::{PrivateKey, SignatureStatus, Signatures};
 use oci::{ArchiveWriter, ImageLocation, ImageSource, Layout};
 use registry::{Attachment, CopyReport, CopyTarget, Permission, Registries};
 
@@ -22,6 +23,7 @@ pub(crate) struct CopyJob<'a> {
     pub(crate) source: &'a ImageSource,
     pub(crate) attachments: &'a [Attachment],
     pub(crate) destination: &'a ImageLocation,
+    pub(crate) key: Option<&'a PrivateKey>,
 }
 
 impl CopyJob<'_> {
@@ -34,7 +36,7 @@ impl CopyJob<'_> {
         let started_at = Instant::now();
         let transferred_bytes = Arc::new(AtomicU64::new(0));
         let copy_result = with_progress(&transferred_bytes, || self.copy(&transferred_bytes));
-        let report = copy_result.as_ref().copied().unwrap_or_default();
+        let (report, signature) = copy_result.as_ref().cloned().unwrap_or_default();
         out.emit(&Push {
             source: self.args.source.to_string(),
             target: display_name(self.destination),
@@ -47,6 +49,7 @@ impl CopyJob<'_> {
             error: copy_result.as_ref().err().map(|error| error.code().to_owned()),
             attachments: if copy_result.is_ok() { self.attachments_to_copy().len() as u64 } else { 0 },
         })?;
+        signature.iter().try_for_each(|signature| out.emit(signature))?;
         out.flush()?;
         if copy_result.is_ok() && self.attachments_to_copy().len() < self.attachments.len() {
             let warning =
@@ -68,20 +71,43 @@ impl CopyJob<'_> {
         if is_registry || self.args.attachments == AttachmentPolicy::Always { self.attachments } else { &[] }
     }
 
-    fn copy(&self, transferred_bytes: &Arc<AtomicU64>) -> registry::Result<CopyReport> {
+    fn sign(&self, target: CopyTarget) -> registry::Result<Option<Signature>> {
+        let (Some(key), CopyTarget::Registry(repository), Some(reference)) =
+            (self.key, target, registry::parse_reference(self.destination))
+        else {
+            return Ok(None);
+        };
+        let image = &self.source.root;
+        let signatures = Signatures::new(repository.clone(), &reference, &image.digest);
+        let SignatureStatus::Signed(manifest) = signatures.add_to(image, key)? else {
+            return Err(oci::Error::Unreadable("the registry has not kept the signature".to_owned()).into());
+        };
+        Ok(Some(Signature {
+            target: reference.with_digest(image.digest.clone()).to_string(),
+            digest: image.digest.to_string(),
+            signature_digest: Some(manifest.to_string()),
+            key_id: key.public().id(),
+            valid: true,
+            error: None,
+        }))
+    }
+
+    fn copy(&self, transferred_bytes: &Arc<AtomicU64>) -> registry::Result<(CopyReport, Option<Signature>)> {
         let root = &self.source.root.digest;
-        let copy = |target: CopyTarget, name: Option<&str>| -> registry::Result<CopyReport> {
+        let copy = |target: CopyTarget, name: Option<&str>| -> registry::Result<_> {
             let copy_image =
                 |name| registry::copy(self.source, target, name, self.args.jobs, transferred_bytes);
             let attachments = self.attachments_to_copy();
             // Set the tag last, so that an admission check never finds it unsigned.
-            let is_tag_deferred = !attachments.is_empty() && matches!(target, CopyTarget::Registry(_));
+            let is_tag_deferred =
+                (!attachments.is_empty() || self.key.is_some()) && matches!(target, CopyTarget::Registry(_));
             let report = copy_image(name.filter(|_| !is_tag_deferred))?;
             attachments.iter().try_for_each(|attachment| attachment.copy_to(target, transferred_bytes))?;
+            let signature = self.sign(target)?;
             if is_tag_deferred {
                 copy_image(name)?;
             }
-            Ok(report)
+            Ok((report, signature))
         };
         let Some(reference) = registry::parse_reference(self.destination) else {
             return match self.destination {

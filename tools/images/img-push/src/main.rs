@@ -33,6 +33,9 @@
 //! several images in it; without it, a warning says that they were left out. From there they are copied to
 //! a registry again, so that an image stays signed across an air gap.
 //!
+//! `--sign-key` pushes the image by its digest, signs it as img-sign(1) does, and sets the tag last. So no tag names an
+//! unsigned image, even if the run is killed.
+//!
 //! # Exit status
 //! 0 the image is at every destination; 1 a digest is not the expected one (`digest_mismatch`), the tag
 //! names another image (`--if-absent`), or some destinations failed; 2 invalid arguments, no such
@@ -48,8 +51,9 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Out};
-use fault::FaultKind;
+use fault::{FaultKind, SecretRef};
 use files::Attributes;
+use image_signatures::PrivateKey;
 use oci::ImageLocation;
 
 use crate::job::CopyJob;
@@ -65,6 +69,9 @@ struct Args {
     /// Do not overwrite a tag that names a different image
     #[arg(long)]
     if_absent: bool,
+    /// Sign the image with this private key before it gets its tag; the password is in `COSIGN_PASSWORD`
+    #[arg(long, value_name = "FILE|env:NAME", value_parser = registry_options::parse_key_source)]
+    sign_key: Option<SecretRef>,
     /// Repository of the same registry to take layers from, such as team/base
     #[arg(long, value_name = "REPOSITORY")]
     mount_from: Vec<String>,
@@ -103,6 +110,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for destination in &args.destinations {
         registry::check_reference(destination).context("reading arguments")?;
     }
+    let key = read_key(args)?;
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     let source = registries
         .source(&args.source)
@@ -126,6 +134,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             source: &source,
             attachments: &attachments,
             destination,
+            key: key.as_ref(),
         };
         match job.run(out)? {
             Ok(true) => {}
@@ -151,6 +160,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .context("writing --digest-file")?;
     }
     Ok(exit_status)
+}
+
+fn read_key(args: &Args) -> cli::Result<Option<PrivateKey>> {
+    let Some(source) = &args.sign_key else { return Ok(None) };
+    let context = "reading --sign-key";
+    if let Some(local) = args.destinations.iter().find(|name| registry::parse_reference(name).is_none()) {
+        return Err(cli::Error::invalid(
+            context,
+            format!("{local}: only an image in a registry can be signed"),
+        ));
+    }
+    let password = std::env::var("COSIGN_PASSWORD").unwrap_or_default();
+    PrivateKey::parse(&cli::read_secret(source)?, &password).map(Some).invalid(context)
 }
 
 /// Lists the signatures and attestations to copy. A source that refuses to list them still yields its image.

@@ -37,6 +37,9 @@
 //! Both refer to the image (OCI 1.1), and img-push copies them with it. In a registry without
 //! the referrers API, the index with the tag `sha256-HEX` lists them.
 //!
+//! If the registry rejects one format, for its media type or because tags are immutable, the other is enough, and a
+//! warning says so. To sign an image before any tag names it, use `img-push --sign-key`.
+//!
 //! # Exit status
 //! 0 the image is signed; 1 (`verify`) there is no signature (`unsigned`), or none of this key
 //! (`invalid`); 2 invalid arguments, a wrong key or password, no such image, or access denied; 3 the

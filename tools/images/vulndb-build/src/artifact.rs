@@ -20,6 +20,9 @@ use registry::{Permission, Registries};
 
 const CONFIG_MEDIA_TYPE: &str = "application/vnd.bareplane.vulndb.config.v1+json";
 const LAYER_MEDIA_TYPE: &str = "application/vnd.bareplane.vulndb.layer.v1+gzip";
+/// The types for a registry that accepts only known ones, as GitLab's does.
+const GENERIC_CONFIG_MEDIA_TYPE: &str = "application/vnd.unknown.config.v1+json";
+const GENERIC_LAYER_MEDIA_TYPE: &str = "application/octet-stream";
 
 /// Pushes a database, signs it, and then sets the tag. Returns its reference by digest.
 pub(crate) fn push(
@@ -32,12 +35,12 @@ pub(crate) fn push(
     let context = format!("pushing to {reference}");
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     let layer_bytes = encoder.write_all(database).and_then(|()| encoder.finish()).context(&context)?;
-    let push_artifact = || -> registry::Result<String> {
+    let push_artifact = |config_type, layer_type| -> registry::Result<String> {
         // The path on this machine means nothing to those who pull.
         let config_bytes = to_json(&VulnerabilityDatabase { path: String::new(), ..record.clone() })?;
         let repository = registries.repository(reference, Permission::Push)?;
-        let config = Descriptor::from_content(CONFIG_MEDIA_TYPE, &config_bytes);
-        let layer = Descriptor::from_content(LAYER_MEDIA_TYPE, &layer_bytes);
+        let config = Descriptor::from_content(config_type, &config_bytes);
+        let layer = Descriptor::from_content(layer_type, &layer_bytes);
         repository.push_bytes(&config, &config_bytes)?;
         repository.push_bytes(&layer, &layer_bytes)?;
         let manifest_bytes = to_json(&Manifest {
@@ -52,12 +55,18 @@ pub(crate) fn push(
         let manifest = Descriptor::from_content(media_type::MANIFEST, &manifest_bytes);
         if let Some(key) = key {
             repository.push_manifest(&manifest, &manifest_bytes, manifest.digest.as_str(), None)?;
-            Signatures::new(repository.clone(), reference, &manifest.digest).add(key)?;
+            Signatures::new(repository.clone(), reference, &manifest.digest).add_to(&manifest, key)?;
         }
         repository.push_manifest(&manifest, &manifest_bytes, reference.digest_or_tag(), None)?;
         Ok(reference.with_digest(manifest.digest).to_string())
     };
-    push_artifact().map_err(|error| registry_options::registry_error(context, error.code(), error))
+    let pushed = match push_artifact(CONFIG_MEDIA_TYPE, LAYER_MEDIA_TYPE) {
+        Err(error) if error.is_rejected() && error.code() != "denied" => {
+            push_artifact(GENERIC_CONFIG_MEDIA_TYPE, GENERIC_LAYER_MEDIA_TYPE)
+        }
+        pushed => pushed,
+    };
+    pushed.map_err(|error| registry_options::registry_error(context, error.code(), error))
 }
 
 /// Replaces the database at `path` with the one in the registry. Returns `None`, after a warning, if `key` has
@@ -82,8 +91,10 @@ pub(crate) fn pull(
         }
     }
     let manifest = Manifest::parse(&source.read_document(&source.root).context(&context)?).ok();
-    let manifest = manifest
-        .filter(|manifest| manifest.config.media_type == CONFIG_MEDIA_TYPE && manifest.layers.len() == 1);
+    let manifest = manifest.filter(|manifest| {
+        [CONFIG_MEDIA_TYPE, GENERIC_CONFIG_MEDIA_TYPE].contains(&&*manifest.config.media_type)
+            && manifest.layers.len() == 1
+    });
     let manifest = manifest.ok_or_else(|| Error::invalid(&context, "it was not pushed by vulndb-build"))?;
     let config = source.read_document(&manifest.config).context(&context)?;
     let record: VulnerabilityDatabase = serde_json::from_slice(&config).invalid(&context)?;
