@@ -1,4 +1,4 @@
-"""Builds Dockerfiles with img-build alone and with buildah, and compares files and configuration: dockerfiles.py BASE DIR
+"""Builds Dockerfiles with img-build alone and with BuildKit, and compares files and configuration: dockerfiles.py BASE DIR
 
 BASE is an OCI layout with one image, which a registry serves under every name. Each Dockerfile below DIR is built in a
 copy of its directory, where the sources that it names are created if they are missing. Prints a line for each file that
@@ -22,7 +22,7 @@ from typing import Any
 import http_stub
 
 BASE = Path(sys.argv[1]).resolve()
-SETTINGS = ["User", "Env", "Entrypoint", "Cmd", "WorkingDir", "Labels", "ExposedPorts", "Volumes", "StopSignal"]
+SETTINGS = ["User", "Env", "Entrypoint", "Cmd", "WorkingDir", "Labels", "ExposedPorts", "Volumes", "StopSignal", "Healthcheck", "Shell", "OnBuild"]
 
 
 def blob_path(layout: Path, digest: str) -> Path:
@@ -66,7 +66,6 @@ def describe(layout: Path) -> dict[str, Any]:
                     files[path] = (member.isdir(), member.issym() or oct(member.mode & 0o7777), member.uid, member.gid, capabilities, content)
     config = json.loads(blob_path(layout, manifest["config"]["digest"]).read_text())
     settings = {key: config["config"].get(key) for key in SETTINGS} | {key: config.get(key) for key in ("architecture", "os", "author")}
-    (settings["Labels"] or {}).pop("io.buildah.version", None)
     settings["Env"] = sorted(settings["Env"] or [])
     return files | {key: value for key, value in settings.items() if value}
 
@@ -96,21 +95,24 @@ def compare(dockerfile: Path, address: str, work: Path) -> tuple[str, str]:
     create_sources(text, work / "context", build_args | {"TARGETARCH": "amd64", "TARGETOS": "linux"})
     hosts = {"docker.io", *re.findall(r"(?<![\w./-])([a-z0-9-]+(?:\.[a-z0-9-]+)+(?::\d+)?)/", text)}
 
-    def build(driver: str) -> subprocess.CompletedProcess[str]:
-        options = [f"--registry-mirror={host}=http://{address}" for host in hosts] + [f"--build-arg={name}={value}" for name, value in build_args.items()]
-        argv = ["img-build", "--driver", driver, "--tries=1", "--timeout=2m", *options, f"--file=context/{dockerfile.name}", f"--output=oci:{driver}:1", "context"]
+    rule = {"action": "CONVERT", "selector": {"identifier": "docker-image://*"}, "updates": {"identifier": f"docker-image://{address}/base:1"}}
+    (work / "policy.json").write_text(json.dumps({"rules": [rule]}))
+
+    def build(driver: str, *more: str) -> subprocess.CompletedProcess[str]:
+        options = [f"--build-arg={name}={value}" for name, value in build_args.items()]
+        argv = ["img-build", "--driver", driver, "--tries=1", "--timeout=2m", *options, f"--file=context/{dockerfile.name}", f"--output=oci:{driver}:1", "context", *more]
         return subprocess.run(argv, cwd=work, check=False, capture_output=True, text=True, errors="replace")
 
-    ours = build("builtin")
+    ours = build("builtin", *(f"--registry-mirror={host}=http://{address}" for host in hosts))
     if "building without a builder" in ours.stderr:
         return "left to a builder", ours.stderr.splitlines()[0]
-    theirs = build("buildah")
+    theirs = build("buildkit", "--", "--source-policy-file=policy.json")
     if theirs.returncode != 0:
-        return ("refused by both", ours.stderr) if ours.returncode != 0 else ("refused by buildah alone", theirs.stderr[-400:])
+        return ("refused by both", ours.stderr) if ours.returncode != 0 else ("refused by BuildKit alone", theirs.stderr[-400:])
     if ours.returncode != 0:
         return "different", ours.stderr
-    actual, expected = describe(work / "builtin"), describe(work / "buildah")
-    differences = [f"{key}: {actual.get(key)}, buildah: {expected.get(key)}" for key in sorted(actual | expected) if actual.get(key) != expected.get(key)]
+    actual, expected = describe(work / "builtin"), describe(work / "buildkit")
+    differences = [f"{key}: {actual.get(key)}, BuildKit: {expected.get(key)}" for key in sorted(actual | expected) if actual.get(key) != expected.get(key)]
     return ("different", "\n  ".join(differences[:5])) if differences else ("equal", "")
 
 

@@ -1,18 +1,19 @@
 #!/bin/bash
-# img-build alone makes the images that buildah makes, as a user without an account, and mounts the base's layers.
+# img-build alone makes the images that BuildKit makes, as a user without an account, and mounts the base's layers.
 # DOCKERFILES names a directory of further Dockerfiles to compare.
 # Weight: 0.75
-# Needs: root, need_registry, need setcap=libcap2-bin
+# Needs: root, need_registry, need_buildkit, need setcap=libcap2-bin
 if [ "$(id -u)" = 0 ] && [ -n "${IS_INSTALLED:-}" ]; then ip link set lo up; fi
 . "$(dirname "$0")/../lib.sh"
-uses registry
+uses oracles registry
 is_root || skip "buildah needs root"
-{ need_registry && need setcap=libcap2-bin; } || skip "a component is missing"
+{ need_registry && need_buildkit && need setcap=libcap2-bin; } || skip "a component is missing"
 # The Dockerfiles name public registries.
 [ -n "${IS_INSTALLED:-}" ] || { rmdir "$WORK" && IS_INSTALLED=yes exec unshare --net "$0"; }
-trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
+trap 'status=$?; registry_down "$WORK"; buildkit_down "$WORK"; end_test $status' EXIT
 cd "$WORK" && chmod 755 . && umask 022
-PATH=$BAREPLANE_BIN:$PATH
+PATH=$BAREPLANE_BIN:$PATH:$ORACLES/buildkit
+buildkit_up "$WORK" || fail "BuildKit does not start: $(tail -n 2 buildkit.log)"
 store_up "$WORK"
 
 mkdir -p base/root/{etc,usr/{bin,lib,local/bin},opt,home/app,var/lib,run} && install -d -m 1777 base/root/tmp
@@ -37,6 +38,7 @@ expect 0 img-build --driver buildah -o oci:base.oci:1 base
 mkdir -p own/{target/lib,conf/empty,logs} && cd own
 touch target/{app-1.jar,lib/{a,b}.jar} logs/{a,keep}.log 'conf/a b' conf/.hidden && echo text >conf/tool
 chmod 4750 conf/tool && setcap cap_net_bind_service+ep target/app-1.jar && ln -s tool conf/link && ln conf/tool conf/hard && ln -s conf linked
+tar -czf conf.tgz --owner 7 --group 8 conf && tar -cf flat.tar -C conf . && echo text | gzip >text.gz
 printf 'Dockerfile*\n**/*.log\n!logs/keep.log\n' >.dockerignore
 csplit --silent --suppress-matched --prefix Dockerfile. - '/^$/' '{*}' <<'END'
 FROM eclipse-temurin:21-jre
@@ -73,11 +75,43 @@ ADD conf/tool /srv/data/old
 USER node
 WORKDIR /home/node/app
 VOLUME /data
+
+FROM debian
+USER 65532
+WORKDIR /app/logs
+USER app:node
+WORKDIR /opt
+WORKDIR /var/run/new
+ARG JAVA_HOME=/later
+LABEL argument=$JAVA_HOME
+ENV JAVA_HOME=/last
+LABEL variable=$JAVA_HOME
+
+FROM debian
+HEALTHCHECK --interval=1m30s --timeout=500ms --retries=2 CMD check "$PORT" || exit 1
+SHELL ["/bin/bash", "-c"]
+CMD run
+EXPOSE 80:8080 127.0.0.1:53:5353/udp
+ONBUILD COPY . /src
+
+FROM debian
+HEALTHCHECK --start-period=5s CMD ["check", "now"]
+ADD conf.tgz text.gz /opt/
+ADD flat.tar /flat
+ADD --chown=app conf.tgz /owned
+
+FROM debian
+WORKDIR /srv
+COPY --link target/lib data/
+COPY --link --chown=5 logs /tmp/
+COPY --chmod=+x target/lib /a/
+COPY --chmod=u=rwX,go=rX conf /b/
+COPY --chmod=go-r logs /c/
 END
 cd ..
 expect 0 python3 -B "$ROOT/tests/oracles/dockerfiles.py" base.oci own
-assert_records '. == [{equal: 4}]'
-proved "files, owners, modes and configuration are buildah's"
+assert_records '. == [{equal: 8}]'
+proved "files, owners, modes and configuration are BuildKit's"
 if is_supplied DOCKERFILES "public Dockerfiles"; then
   python3 -B "$ROOT/tests/oracles/dockerfiles.py" base.oci "$DOCKERFILES" || fail "a public Dockerfile differs"
 fi
@@ -97,9 +131,16 @@ expect 0 as_user -o "$PLAIN_REGISTRY/app:2" own
 assert_records ".[0].digest == \"$digest\""
 proved "a user without an account builds on a base that is only mounted, and gets the same digest again"
 
-for instruction in 'RUN true' 'HEALTHCHECK NONE' 'COPY --link conf /' 'ADD https://files.lan/a /'; do
+for instruction in 'RUN true' 'COPY --parents conf /' 'ADD https://files.lan/a /'; do
   printf 'FROM scratch\n%s\n' "$instruction" >own/Dockerfile
   expect 2 as_user --driver builtin -o oci:user/out:1 own
   assert_stderr "line 2: ${instruction%% *}.* needs a builder"
 done
 proved "what needs a builder is refused by name"
+
+printf 'FROM scratch\nARG JAR=target/lib/*.jar\nCOPY $%s /app.jar\n' JAR >own/Dockerfile
+for driver in builtin buildkit; do
+  expect 0 img-build --driver $driver -o oci:several:1 own
+  assert_stderr '2 files match for /app.jar.* a.jar, b.jar'
+done
+proved "several jars that go onto one file are named, with and without a builder"

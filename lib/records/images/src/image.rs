@@ -50,4 +50,7 @@ pub struct BuiltImage {
     pub duration_ms: u64,
     /// Whether a second build gave the same digest; null if there was no second build.
     pub reproducible: Option<bool>,
+    /// The base image, by its digest; absent if there is none, or its digest is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<String>,
 }

@@ -16,6 +16,10 @@ pub(crate) struct BaseImage {
 }
 
 impl BaseImage {
+    pub(crate) fn pinned_name(&self) -> Option<String> {
+        Some(self.name.with_digest(self.digest.clone()?).to_string())
+    }
+
     pub(crate) fn new(name: Reference, digest: Option<Digest>) -> Self {
         // Record the tag without the digest: the tag may later point to a newer image.
         Self { name: if name.tag.is_some() { Reference { digest: None, ..name } } else { name }, digest }

@@ -19,10 +19,11 @@
 //! ```
 //!
 //! # Without a builder
-//! img-build itself builds a file that copies files onto a base and sets metadata. That needs no daemon, root,
-//! namespaces or account. It covers `FROM` with `ARG` and stages, `COPY` (with `--from`, `--chown`, an octal
-//! `--chmod` and `.dockerignore`), `ADD` of local files other than archives, `ENV`, `LABEL`, `MAINTAINER`, `USER`,
-//! `WORKDIR`, `EXPOSE`, `VOLUME`, `STOPSIGNAL`, `ENTRYPOINT` and `CMD`.
+//! img-build itself builds a file that copies files onto a base and sets metadata, as Docker would. That needs no daemon,
+//! root, namespaces or account. It covers `FROM` with `ARG` and stages, `COPY` (with `--from`, `--chown`, `--chmod`,
+//! `--link` and `.dockerignore`), `ADD` of local files and of tar files with or without gzip, and all instructions that
+//! set metadata. Unlike Docker, it refuses a `COPY` that matches no file, and warns of one that puts several files onto
+//! one, or a directory in place of a link.
 //!
 //! Anything else in a needed stage, such as `RUN`, goes to buildah, and a message names it. So does a build with
 //! `--tag` or further options, one whose base is in buildah's store or cannot be pulled, and any pull on a machine
@@ -175,6 +176,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let work_dir = output::create_work_dir(args)?;
     let with_builder = || {
+        builtin::warn_of_overwrites(&recipe);
         let mut builder = Builder::new(&recipe, &stop, deadline, work_dir.path())?;
         Ok((builder.build()?, args.verify_reproducible.then(|| builder.build()).transpose()?))
     };
@@ -187,7 +189,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let reproducible = differences.map(|differences| differences.is_empty());
     let image = output::write_image(&first, args)?;
     let duration_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
-    out.emit(&BuiltImage { image, duration_ms, reproducible })?;
+    let base = first.base.as_ref().and_then(base::BaseImage::pinned_name);
+    out.emit(&BuiltImage { image, duration_ms, reproducible, base })?;
     Ok(Answer::from(reproducible != Some(false)))
 }
 

@@ -40,7 +40,7 @@ impl Default for RootFs {
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct Settings {
     #[serde(skip_serializing_if = "String::is_empty")]
-    user: String,
+    pub(super) user: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     exposed_ports: Option<BTreeMap<String, Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,7 +61,7 @@ pub(super) struct Settings {
     healthcheck: Option<Map<String, Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     shell: Option<Vec<String>>,
-    #[serde(skip_serializing)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) on_build: Option<Vec<String>>,
 }
 
@@ -118,11 +118,16 @@ impl Config {
                 .iter()
                 .for_each(|(name, value)| self.set_variable(name, value)),
             "LABEL" => settings.labels.get_or_insert_default().extend(instruction.assignments(variables)?),
-            // The first `COPY` into it, or else the runtime, creates the directory.
             "WORKDIR" => {
                 settings.working_dir =
-                    super::tree::join(&settings.working_dir, &text()?).display().to_string();
+                    super::tree::join(&settings.working_dir, text()?).display().to_string();
             }
+            "HEALTHCHECK" => settings.healthcheck = Some(healthcheck(instruction)?),
+            "SHELL" => {
+                let shell = instruction.json_array().filter(|words| !words.is_empty());
+                settings.shell = Some(shell.ok_or_else(|| instruction.error("SHELL takes a JSON array"))?);
+            }
+            "ONBUILD" => settings.on_build.get_or_insert_default().push(instruction.text.clone()),
             "USER" => settings.user = text()?,
             "STOPSIGNAL" => settings.stop_signal = text()?,
             "MAINTAINER" => self.author = Some(instruction.text.clone()),
@@ -162,8 +167,37 @@ impl Settings {
     }
 }
 
-/// Parses `PORT[-PORT][/PROTOCOL]`.
+fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, dockerfile::Error> {
+    let (kind, command) = instruction.text.split_once(char::is_whitespace).unwrap_or((&instruction.text, ""));
+    let test = match (kind.to_uppercase().as_str(), command.trim()) {
+        ("NONE", "") => json!(["NONE"]),
+        ("CMD", command) if !command.is_empty() => match serde_json::from_str::<Vec<String>>(command) {
+            Ok(words) => ["CMD".to_owned()].into_iter().chain(words).collect(),
+            Err(_) => json!(["CMD-SHELL", command]),
+        },
+        _ => return Err(instruction.error("HEALTHCHECK takes NONE, or CMD and a command")),
+    };
+    let mut check = Map::from_iter([("Test".to_owned(), test)]);
+    for (flag, text) in &instruction.flags {
+        let text = text.trim_matches(['"', '\'']);
+        let nanoseconds =
+            humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
+        let (key, value) = match flag.as_str() {
+            "interval" => ("Interval", nanoseconds),
+            "timeout" => ("Timeout", nanoseconds),
+            "start-period" => ("StartPeriod", nanoseconds),
+            "start-interval" => ("StartInterval", nanoseconds),
+            _ => ("Retries", text.parse().ok()),
+        };
+        let value = value.ok_or_else(|| instruction.error(format!("--{flag}={text} is invalid")))?;
+        check.extend((value != 0).then(|| (key.to_owned(), value.into())));
+    }
+    Ok(check)
+}
+
+/// Parses `[[ADDRESS:]HOST_PORT:]PORT[-PORT][/PROTOCOL]`. An image keeps nothing of the host's side.
 fn parse_ports(text: &str) -> Option<impl Iterator<Item = String> + use<>> {
+    let text = text.rsplit(':').next()?;
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = ["tcp", "udp", "sctp"].into_iter().find(|known| protocol.eq_ignore_ascii_case(known))?;
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));

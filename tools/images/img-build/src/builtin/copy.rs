@@ -1,4 +1,4 @@
-//! Computes the entries that `COPY` adds, as buildah copies them.
+//! Computes the entries that `COPY` adds, as `BuildKit` copies them.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -7,6 +7,7 @@ use cli::Error;
 use values::wildcard::{self, Syntax};
 
 use super::Result;
+use super::mode::Mode;
 use super::stage::Stage;
 use super::tree::{self, Files, Kind, Node, Owner};
 
@@ -24,10 +25,11 @@ pub(super) struct Copy<'a> {
     pub(super) sources: Vec<Source>,
     pub(super) destination: &'a str,
     pub(super) owner: Option<Owner>,
-    pub(super) mode: Option<u32>,
+    pub(super) mode: Option<&'a Mode>,
 }
 
-/// Finds the sources. A wildcard may match nothing as long as something is copied.
+/// Finds the sources. A wildcard may match nothing as long as something is copied: else an image would lack its
+/// application without a failure.
 pub(super) fn find_sources(
     files: &dyn Files,
     patterns: &[String],
@@ -49,6 +51,18 @@ pub(super) fn find_sources(
         }
     }
     if sources.is_empty() { Err(not_found(&patterns.join(" "))) } else { Ok(sources) }
+}
+
+/// Warns that several files are copied onto one, where the last one stays.
+pub(super) fn warn_of_overwrite(sources: &[Source], destination: &str) {
+    if let [_, .., last] = sources {
+        let names: Vec<_> = sources.iter().map(|source| source.name.to_string_lossy()).collect();
+        let (count, names) = (names.len(), names.join(", "));
+        cli::warn_with_hint(
+            format!("{count} files match for {destination}: using {} of {names}", last.path.display()),
+            "name one file, or end the destination with a slash",
+        );
+    }
 }
 
 fn expand_wildcards(files: &dyn Files, pattern: &Path) -> cli::Result<Vec<PathBuf>> {
@@ -88,15 +102,7 @@ impl Copy<'_> {
             destination.parent().zip(destination.file_name()).unwrap_or((&destination, "".as_ref()));
         let directory = stage.create_directory(parent, self.owner.unwrap_or_default())?;
         let last = &self.sources[self.sources.len() - 1];
-        if self.sources.len() > 1 {
-            let message = format!(
-                "{} files match for {}: using {}",
-                self.sources.len(),
-                destination.display(),
-                last.path.display()
-            );
-            cli::warn_with_hint(message, "name one file, or end the destination with a slash");
-        }
+        warn_of_overwrite(&self.sources, &destination.to_string_lossy());
         self.add(stage, &directory.join(name), last.node.clone())
     }
 
@@ -114,7 +120,10 @@ impl Copy<'_> {
     }
 
     fn add(&self, stage: &mut Stage, path: &Path, node: Node) -> Result<()> {
-        let mode = self.mode.filter(|_| !matches!(node.kind, Kind::Symlink(_))).unwrap_or(node.mode);
+        let mode = self
+            .mode
+            .filter(|_| !matches!(node.kind, Kind::Symlink(_)))
+            .map_or(node.mode, |mode| mode.apply(&node));
         stage.add(path, Node { mode, owner: self.owner.unwrap_or(node.owner), ..node })
     }
 }

@@ -4,10 +4,12 @@
 
 // `Planner` turns each needed stage into a `Stage`: its `config`, its `tree` of files and its new layers. `copy`
 // computes a layer from the `context` or another stage, `layer` writes it, and `store` holds the blobs.
+mod archive;
 mod config;
 mod context;
 mod copy;
 mod layer;
+mod mode;
 mod planner;
 mod stage;
 mod store;
@@ -68,6 +70,40 @@ pub(crate) fn build(recipe: &Recipe, work_dir: &Path) -> Result<Build> {
         cli::info(format!("{} is not read: assuming that it has no {paths}", base.name));
     }
     write(stage, &store, recipe.epoch_or_commit_time())
+}
+
+/// Names the wildcards that copy several files of the context onto one file, which builders do in silence.
+pub(crate) fn warn_of_overwrites(recipe: &Recipe) {
+    let (Ok(file), Ok(root), Ok(ignore)) =
+        (recipe.dockerfile(), recipe.args.context.canonicalize(), recipe.ignore())
+    else {
+        return;
+    };
+    let (context, build_args) = (context::BuildContext { root, ignore }, recipe.build_args());
+    let mut variables = file.globals.clone();
+    for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
+        match instruction.keyword.as_str() {
+            "ARG" => {
+                for (name, default) in instruction.arguments(&variables).unwrap_or_default() {
+                    variables.extend(build_args.get(&name).cloned().or(default).map(|value| (name, value)));
+                }
+            }
+            "ENV" => variables.extend(instruction.assignments(&variables).unwrap_or_default()),
+            "COPY" | "ADD" if instruction.flags.iter().all(|(flag, _)| flag != "from") => {
+                let words = instruction.words(&variables).unwrap_or_default();
+                let [_, destination] = &words[..] else { continue };
+                // Only the builder knows the image's directories, so the same extension has to show a file.
+                let extension = Path::new(destination).extension().filter(|_| !destination.ends_with('/'));
+                if extension.is_some() && extension == Path::new(&words[0]).extension() {
+                    copy::warn_of_overwrite(
+                        &copy::find_sources(&context, &words[..1], "").unwrap_or_default(),
+                        destination,
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 fn plan(recipe: &Recipe, file: &Dockerfile, store: &Store, reads_bases: bool) -> Result<Stage> {

@@ -1,8 +1,6 @@
 //! Evaluates the stages that an image needs, and refuses what needs a builder.
 
 use std::collections::BTreeMap;
-use std::io::Read;
-use std::path::Path;
 
 use cli::{Context, Error};
 use dockerfile::{Base, Dockerfile, Instruction, Variables};
@@ -10,25 +8,29 @@ use oci::Platform;
 
 use super::config::Config;
 use super::context::BuildContext;
-use super::copy::{self, Copy, Source};
+use super::copy::{self, Copy};
+use super::mode::Mode;
 use super::stage::{Stage, Step};
 use super::store::Store;
-use super::tree::{Files, Kind};
-use super::{Failure, Result};
+use super::tree::Files;
+use super::{Failure, Result, archive};
 use crate::recipe::Recipe;
 
 /// The supported instructions, each with its flags.
-const INSTRUCTIONS: [(&str, &[&str]); 14] = [
+const INSTRUCTIONS: [(&str, &[&str]); 17] = [
     ("FROM", &["platform"]),
-    ("COPY", &["from", "chown", "chmod"]),
-    ("ADD", &["chown", "chmod"]),
+    ("COPY", &["from", "chown", "chmod", "link"]),
+    ("ADD", &["chown", "chmod", "link"]),
     ("ARG", &[]),
     ("CMD", &[]),
     ("ENTRYPOINT", &[]),
     ("ENV", &[]),
     ("EXPOSE", &[]),
+    ("HEALTHCHECK", &["interval", "timeout", "start-period", "start-interval", "retries"]),
     ("LABEL", &[]),
     ("MAINTAINER", &[]),
+    ("ONBUILD", &[]),
+    ("SHELL", &[]),
     ("STOPSIGNAL", &[]),
     ("USER", &[]),
     ("VOLUME", &[]),
@@ -123,7 +125,16 @@ impl<'a> Planner<'a> {
                 "COPY" | "ADD" => self.copy(&mut stage, index, instruction, &variables)?,
                 _ => stage.config.apply(instruction, &variables, has_own_cmd)?,
             }
-            has_own_cmd |= instruction.keyword == "CMD";
+            match instruction.keyword.as_str() {
+                "CMD" => has_own_cmd = true,
+                "WORKDIR" => stage.create_working_dir(self.store.work_dir)?,
+                "ENV" => {
+                    for (name, _) in instruction.assignments(&variables)? {
+                        stage.arguments.remove(&name);
+                    }
+                }
+                _ => {}
+            }
         }
         self.planned.insert(index, stage.clone());
         Ok(stage)
@@ -159,8 +170,7 @@ impl<'a> Planner<'a> {
             return Err(instruction.error("ADD of a URL needs a builder").into());
         }
         let parse_mode = |text: String| {
-            let mode = u32::from_str_radix(&text, 8).ok().filter(|mode| *mode <= 0o7777);
-            mode.ok_or_else(|| instruction.error(format!("--chmod={text} is not octal")))
+            Mode::parse(&text).ok_or_else(|| instruction.error(format!("--chmod={text} needs a builder")))
         };
         let mode = instruction.flag("chmod", variables)?.map(parse_mode).transpose()?;
         let owner = instruction.flag("chown", variables)?;
@@ -174,11 +184,22 @@ impl<'a> Planner<'a> {
             None => &self.context,
         };
         let sources = copy::find_sources(files, patterns, &context)?;
-        if is_add && sources.iter().any(may_be_archive) {
-            return Err(instruction.error("ADD of an archive needs a builder").into());
-        }
         let destination = if patterns.len() > 1 { &format!("{destination}/") } else { destination };
-        Copy { files, sources, destination, owner, mode }.apply(stage)
+        let copy = Copy { files, sources, destination, owner, mode: mode.as_ref() };
+        let apply = |stage: &mut Stage| {
+            if is_add { archive::add(copy, stage, self.store.work_dir) } else { copy.apply(stage) }
+        };
+        // BuildKit ignores --link beside --chown.
+        if owner.is_some() || instruction.flag("link", variables)?.is_none_or(|value| value == "false") {
+            return apply(stage);
+        }
+        let mut detached = stage.detached();
+        apply(&mut detached)?;
+        detached
+            .steps
+            .into_iter()
+            .flat_map(|step| step.entries)
+            .try_for_each(|(path, node)| stage.add(&path, node))
     }
 
     /// Returns the stage or image of a `COPY --from` in the stage `index`.
@@ -204,21 +225,4 @@ fn check_support(instruction: &Instruction) -> Result<()> {
         _ => return Ok(()),
     };
     Err(instruction.error(format!("{subject} needs a builder")).into())
-}
-
-/// Whether `ADD` may unpack a source: a tar file, or one compressed by gzip, bzip2, xz or zstd.
-fn may_be_archive(source: &Source) -> bool {
-    let Kind::File(file) = &source.node.kind else { return false };
-    let head = read_head(&file.path).unwrap_or_default();
-    let is_tar = head.first_chunk().is_some_and(tar_header::is_intact);
-    is_tar
-        || [&b"\x1f\x8b"[..], b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd"]
-            .iter()
-            .any(|magic| head.starts_with(magic))
-}
-
-fn read_head(path: &Path) -> std::io::Result<Vec<u8>> {
-    let mut head = Vec::new();
-    std::fs::File::open(path)?.take(tar_header::BLOCK_BYTES as u64).read_to_end(&mut head)?;
-    Ok(head)
 }

@@ -26,7 +26,7 @@ const MAX_ACCOUNTS_BYTES: u64 = 16 << 20;
 pub(super) struct Stage {
     pub(super) base: Option<Rc<Base>>,
     pub(super) config: Config,
-    /// The build arguments that the stage has declared.
+    /// The build arguments that the stage has declared, and no later `ENV` has replaced.
     pub(super) arguments: Variables,
     pub(super) steps: Vec<Step>,
     /// The top-level paths that an unread base is taken not to have.
@@ -64,11 +64,29 @@ impl Stage {
         Self { base, config, arguments, steps, assumed_absent, base_files, tree }
     }
 
-    /// Returns the variables in effect: `ENV` wins over `ARG`.
+    /// Returns the variables in effect: of an `ENV` and an `ARG`, the later one.
     pub(super) fn variables(&self) -> Variables {
-        let mut variables = self.arguments.clone();
-        variables.extend(self.config.environment().map(|(name, value)| (name.to_owned(), value.to_owned())));
-        variables
+        let environment = self.config.environment().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        environment.chain(self.arguments.clone()).collect()
+    }
+
+    /// Creates what is missing of the working directory, for the current user.
+    pub(super) fn create_working_dir(&mut self, work_dir: &Path) -> Result<()> {
+        let (path, user) = (self.config.settings.working_dir.clone(), self.config.settings.user.clone());
+        let owner = match (!user.is_empty()).then(|| self.find_owner(&user, work_dir)) {
+            Some(Err(Failure::Other(error))) if self.base_files == BaseFiles::Read => {
+                cli::warn(format!("{error}: a new {path} belongs to root"));
+                None
+            }
+            owner => owner.transpose()?,
+        };
+        self.create_directory(Path::new(&path), owner.unwrap_or_default()).map(drop)
+    }
+
+    /// Returns an empty stage with the same working directory, for `COPY --link`.
+    pub(super) fn detached(&self) -> Self {
+        let step = Step { instruction: String::new(), entries: BTreeMap::new() };
+        Self { steps: vec![step], ..Self::new(None, self.config.clone(), true) }
     }
 
     /// Returns all files, those of the base included.
@@ -131,6 +149,18 @@ impl Stage {
         let is_whiteout = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".wh."));
         if is_whiteout || matches!(node.kind, Kind::Special) {
             return Err(Failure::Unsupported(format!("{} is a special file", path.display())));
+        }
+        if node.is_directory()
+            && let Some(Node { kind: Kind::Symlink(target), .. }) = self.tree.get(path)?
+        {
+            cli::warn_with_hint(
+                format!(
+                    "a directory replaces the link {}, and hides the files of {}",
+                    path.display(),
+                    target.display()
+                ),
+                "copy to the link's target instead",
+            );
         }
         let Some(Step { entries, .. }) = self.steps.last_mut() else { return Ok(()) };
         if !node.is_directory() && entries.get(path).is_some_and(Node::is_directory) {

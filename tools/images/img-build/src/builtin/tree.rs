@@ -88,7 +88,7 @@ fn push(path: &mut PathBuf, component: Component) {
 }
 
 /// Joins two paths, and removes `.` and `..` without looking at any file.
-pub(super) fn join(directory: &str, path: &str) -> PathBuf {
+pub(super) fn join(directory: &str, path: impl AsRef<Path>) -> PathBuf {
     let mut joined = PathBuf::from("/");
     Path::new(directory).join(path).components().for_each(|component| push(&mut joined, component));
     joined
