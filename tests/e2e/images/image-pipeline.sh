@@ -31,7 +31,7 @@ printf 'version: 1\nmax: {critical: 0, high: 0, unknown: 0}\n' >"$WORK/policy.ya
 
 pipeline() {
   "$ROOT/scripts/image-pipeline" --db "$WORK/vulns.db" --policy "$WORK/policy.yaml" --key "$WORK/key.pem" --reports "$WORK/reports" \
-    --set org.opencontainers.image.version=1.4 "$WORK/context" "$reference" -- "${access[@]}"
+    --set org.opencontainers.image.version=1.4 "$@" "$WORK/context" "$reference" -- "${access[@]}"
 }
 status_of() { curl -s -o /dev/null -w '%{http_code}' --cacert "$WORK/ca.crt" -u "$REGISTRY_USER:$REGISTRY_PASSWORD" "https://$REGISTRY/v2/$1"; }
 
@@ -58,3 +58,11 @@ img-sbom "${access[@]}" "$reference" >"$WORK/packages"
 expect 0 img-scan --db "$WORK/vulns.db" --sbom "$WORK/packages"
 cmp "$OUT" "$WORK/direct" || fail "the image and its SBOM give different findings"
 proved "the image in the registry and its SBOM give the same findings"
+
+debian_recipe "$WORK/context" 3.0.11-1~deb12u2
+expect 0 img-build "${access[@]}" -o "$REGISTRY/base:1" "$WORK/context"
+printf 'ARG BASE\nFROM $%s\nUSER 1\n' BASE >"$WORK/Dockerfile.app"
+expect 1 pipeline --file "$WORK/Dockerfile.app" --build-arg "BASE=$REGISTRY/base:1"
+echo 'base: {max: {critical: 0}}' >>"$WORK/policy.yaml"
+expect 0 pipeline --file "$WORK/Dockerfile.app" --build-arg="BASE=$REGISTRY/base:1"
+proved "the build's options and the policy's rules for the base apply"

@@ -134,6 +134,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
                 verdicts.push(evaluate::verdict(&policy, &findings, Some(&coverage), now));
                 warn_about_unrated(&coverage.target, evaluate::count_unrated(&policy, &findings, now));
                 warn_about_exploited_list(&policy, &coverage, &findings);
+                warn_about_unknown_base(&policy, &coverage, &findings);
                 findings.clear();
             }
             // The findings read so far may be enough to fail the image.
@@ -170,6 +171,16 @@ fn warn_about_unrated(target: &str, count: usize) {
                 "{target}: findings of unknown severity, to which no limit of the policy applies: {count}"
             ),
             "add `unknown: 0` to `max`, or give vulndb-build a feed that rates them",
+        );
+    }
+}
+
+fn warn_about_unknown_base(policy: &policy::Policy, coverage: &Coverage, findings: &[Vulnerability]) {
+    let is_unmarked = !findings.is_empty() && findings.iter().all(|finding| finding.in_base.is_none());
+    if policy.base_rules != policy.app_rules && is_unmarked {
+        cli::warn_with_hint(
+            format!("{}: the policy's rules for the base were not applied", coverage.target),
+            "name the base image with `img-scan --base`",
         );
     }
 }
