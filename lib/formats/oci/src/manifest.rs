@@ -251,6 +251,9 @@ pub struct RootFs {
 /// One build step in the history of an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct History {
+    /// The time of the step, in RFC 3339 format.
+    #[serde(default)]
+    pub created: Option<String>,
     /// The command that the build step ran, such as a Dockerfile instruction.
     #[serde(default)]
     pub created_by: Option<String>,

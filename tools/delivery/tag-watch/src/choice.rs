@@ -5,10 +5,11 @@ use std::time::{Duration, SystemTime};
 
 use cli::Error;
 use delivery_records::TagChoice;
+use image_signatures::PublicKey;
 use oci::{Platform, Reference};
 use registry::{Permission, Registries, Repository};
 
-use crate::inspect::{available_since, fetch_image_info};
+use crate::inspect::fetch_image_info;
 use crate::rules::{Candidate, Rank, Rules, Strategy, misordered_prerelease};
 use crate::series::Series;
 use crate::state::{ImageInfo, ImageState};
@@ -18,6 +19,9 @@ pub(crate) struct SelectOptions<'a> {
     pub(crate) registries: &'a Registries,
     pub(crate) rules: &'a Rules,
     pub(crate) platform: Option<&'a Platform>,
+    pub(crate) key: Option<&'a PublicKey>,
+    /// Tags and digests.
+    pub(crate) rolled_back: &'a [String],
     pub(crate) allow_downgrade: bool,
     pub(crate) any_series: bool,
     pub(crate) max_inspect: usize,
@@ -78,6 +82,8 @@ pub(crate) struct TagSelector<'a> {
     pub(crate) state: &'a mut ImageState,
     /// The image metadata that earlier runs have cached.
     pub(crate) previous_info: BTreeMap<String, ImageInfo>,
+    /// The creation of the latest rolled-back release among the candidates that were tried.
+    pub(crate) rolled_back_at: Option<Rank>,
 }
 
 impl TagSelector<'_> {
@@ -165,7 +171,7 @@ impl TagSelector<'_> {
                 );
                 cli::warn_with_hint(message, "numbers only count between dots: rc.10");
             }
-            if let (Rank::CreatedAt(_), Some(next)) = (&best_candidate.rank, candidates.peek())
+            if let (Rank::CreatedAt(..), Some(next)) = (&best_candidate.rank, candidates.peek())
                 && next.rank == best_candidate.rank
                 && repository.digest(&next.tag)?.is_some_and(|other| other.as_str() != digest)
             {
@@ -209,9 +215,10 @@ impl TagSelector<'_> {
         if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) }
     }
 
-    /// Whether the running version stays because its successors are younger than `--min-age`.
+    /// Whether the running version stays because its successors are not admitted.
     fn is_waiting(&self) -> bool {
-        self.choice.current.is_some() && self.choice.skipped.contains_key("too_new")
+        let codes = ["too_new", "unsigned", "withheld", "rolled_back"];
+        self.choice.current.is_some() && codes.iter().any(|code| self.choice.skipped.contains_key(*code))
     }
 
     /// Returns the series that the selection must stay in. Fails if the running tag has numbers that the
@@ -237,37 +244,6 @@ impl TagSelector<'_> {
         Ok(series)
     }
 
-    /// Returns the digest of a tag, if its image exists, supports the required platform and is old enough.
-    fn usable_digest(&mut self, repository: &Repository, tag: &str) -> Result<Option<String>, SelectError> {
-        // Registries also list tags whose image is gone.
-        let Some(digest) = repository.digest(tag)?.map(|digest| digest.to_string()) else {
-            self.skip("gone");
-            return Ok(None);
-        };
-        let is_running =
-            self.choice.current.as_ref().is_some_and(|current| current == tag || *current == digest);
-        let min_age = self.options.min_age.filter(|_| !is_running);
-        if self.options.platform.is_none() && min_age.is_none() {
-            return Ok(Some(digest));
-        }
-        let info = self.image_info(repository, &digest)?;
-        let age =
-            available_since(&info).map(|since| self.options.now.duration_since(since).unwrap_or_default());
-        match (min_age, age) {
-            _ if !info.supports_platform => self.skip("platform"),
-            (Some(min_age), Some(age)) if age < min_age => self.skip("too_new"),
-            (Some(_), None) => {
-                return Err(SelectError::NoTag {
-                    code: "no_date",
-                    reason: format!("{tag} has no real creation time, so its age is unknown"),
-                    hint: "with --state, the age counts from the run that first saw the image",
-                });
-            }
-            _ => return Ok(Some(digest)),
-        }
-        Ok(None)
-    }
-
     fn no_match_error(&self) -> SelectError {
         let skip_summary = self.choice.skipped.iter().map(|(code, count)| format!("{count} {code}"));
         let skip_summary = skip_summary.collect::<Vec<_>>().join(", ");
@@ -279,6 +255,8 @@ impl TagSelector<'_> {
         let has_skipped = |code: &str| self.choice.skipped.contains_key(code);
         let hint = if has_skipped("too_new") {
             "wait, or lower --min-age"
+        } else if has_skipped("unsigned") {
+            "check that --key is the public key of the one that signs"
         } else if has_skipped("prerelease") {
             "include pre-releases such as 1.5.0-rc.1 with --prereleases"
         } else if has_skipped("series") {
@@ -316,7 +294,7 @@ impl TagSelector<'_> {
     }
 
     /// Counts a candidate as skipped for this reason.
-    fn skip(&mut self, code: &str) {
+    pub(crate) fn skip(&mut self, code: &str) {
         self.choice.candidates -= 1;
         *self.choice.skipped.entry(code.to_owned()).or_default() += 1;
     }
@@ -352,26 +330,29 @@ impl TagSelector<'_> {
         repository: &Repository,
         tag: &str,
     ) -> Result<Result<Rank, &'static str>, SelectError> {
-        let Some(digest) = repository.digest(tag)? else { return Ok(Err("gone")) };
+        let digest = match self.resolve(repository, tag)? {
+            Ok(digest) => digest,
+            Err(code) => return Ok(Err(code)),
+        };
         let info = self.image_info(repository, digest.as_str())?;
         if !info.supports_platform {
             return Ok(Err("platform"));
         }
-        Ok(info
-            .created
-            .as_deref()
-            .and_then(values::time::parse_system_time)
-            .map(Rank::CreatedAt)
-            .ok_or("no_date"))
+        Ok(info.creation_rank().ok_or("no_date"))
     }
 
     /// Returns an image's metadata. A digest's content never changes, so the result is cached.
-    fn image_info(&mut self, repository: &Repository, digest: &str) -> Result<ImageInfo, SelectError> {
+    pub(crate) fn image_info(
+        &mut self,
+        repository: &Repository,
+        digest: &str,
+    ) -> Result<ImageInfo, SelectError> {
         let platform = self.options.platform;
         let cache_key = platform.map_or(digest.to_owned(), |platform| format!("{digest} {platform}"));
         let cached_info =
             self.state.inspected.get(&cache_key).or_else(|| self.previous_info.get(&cache_key)).cloned();
-        let mut info = cached_info.map_or_else(|| fetch_image_info(repository, digest, platform), Ok)?;
+        let mut info =
+            cached_info.map_or_else(|| fetch_image_info(repository, self.image, digest, platform), Ok)?;
         if self.options.has_state && self.options.min_age.is_some() {
             info.first_seen_at.get_or_insert_with(|| cli::rfc3339(self.options.now).to_string());
         }

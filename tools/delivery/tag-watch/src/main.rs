@@ -21,7 +21,8 @@
 //!   is not a version.
 //! - `numeric`: the highest number, such as a date or a build number; also for `1.2.3.10`.
 //! - `lexical`: the last in alphabetical order.
-//! - `newest`: the latest creation time. Not for reproducible builds, which set a fixed time.
+//! - `newest`: the latest creation time. Among reproducible builds of one commit, the one that was signed last, or else has the
+//!   newest base.
 //! - `digest`: a new image behind the same tag. Give the running image as `NAME:TAG@DIGEST`.
 //!
 //! To compare only a part of the tag, use `--extract`. It joins the groups of the regular expression with
@@ -47,9 +48,20 @@
 //! version, every suffix counts as a pre-release, and a single number is selected only if no tag has more.
 //!
 //! # Minimum age
-//! `--min-age 3d` passes over images that were created less than three days ago, which leaves time to withdraw
-//! a bad release. If all successors are younger, the running tag stays, with status 0. A reproducible build has
-//! no real creation time: its age counts from the run that first saw it, which needs `--state`.
+//! `--min-age 3d` passes over images that were built less than three days ago, which leaves time to withdraw a bad
+//! release. If all successors are younger, the running tag stays, with status 0.
+//!
+//! A reproducible build, such as img-build's, has the date of its commit, or none. Its age counts from its signature
+//! by img-sign(1) or img-push(1), or else from the run that first saw it, which needs `--state`. With neither, the
+//! commit's date counts, with a warning.
+//!
+//! # Signatures and rollbacks
+//! With `--key`, a tag whose image does not verify is passed over with a warning, and counted as `unsigned`. If the
+//! running tag is all that is left and does not verify either, it stays, and `digest` is null. Deploy the record's
+//! `digest`: a tag can move after the check.
+//!
+//! `--rolled-back` passes over a release, and over the lower ones that were created before it. A later fix is
+//! selected even if its version is lower.
 //!
 //! # Constraints
 //! As in Helm, Flux and Argo CD: `^1.4`, `~1.4.2`, `>=1.4 <2`, `1.x || 3.x`, `1.1 - 2`, `!=1.4.3`. The
@@ -76,6 +88,7 @@
 // For each image, a `TagSelector` lists the registry's tags, ranks those of the running tag's `Series` by the
 // `Rules`, and fills in a `TagChoice` record. `WatchState` stores the selected tags and the inspected image
 // metadata between runs.
+mod admission;
 mod choice;
 mod inspect;
 mod rules;
@@ -91,7 +104,8 @@ use clap::builder::PossibleValue;
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
 use delivery_records::TagChoice;
-use fault::FaultKind;
+use fault::{FaultKind, SecretRef};
+use image_signatures::PublicKey;
 use oci::{Digest, Platform, Reference};
 use regex::Regex;
 use registry::login::RegistryConfig;
@@ -141,6 +155,12 @@ struct Args {
     /// Allow only images that are at least this old, such as 3d
     #[arg(long, value_name = "DURATION")]
     min_age: Option<cli::Duration>,
+    /// Allow only images that this public key has signed
+    #[arg(long, value_name = "FILE|env:NAME", value_parser = registry_options::parse_key_source)]
+    key: Option<SecretRef>,
+    /// Pass over this release, which was rolled back; may be repeated
+    #[arg(long, value_name = "TAG|DIGEST")]
+    rolled_back: Vec<String>,
     /// Exit with status 1 if another tag should run
     #[arg(long)]
     check: bool,
@@ -247,7 +267,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let rules = args.rules();
     let registry_config = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
     let registries = registry::Registries::new(registry_config).context("reading arguments")?;
+    let key = args.key.as_ref().map(cli::read_secret).transpose()?;
+    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().invalid("reading --key")?;
     let options = SelectOptions {
+        key: key.as_ref(),
+        rolled_back: &args.rolled_back,
         registries: &registries,
         rules: &rules,
         platform: args.require_platform.as_ref(),
@@ -274,6 +298,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 choice: &mut choice,
                 state: saved_state,
                 previous_info,
+                rolled_back_at: None,
             }
             .run()
         };

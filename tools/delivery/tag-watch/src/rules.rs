@@ -41,7 +41,8 @@ pub(crate) enum Rank {
     Version(Version),
     Numbers(Vec<u64>),
     Text(String),
-    CreatedAt(SystemTime),
+    /// The second time orders rebuilds that state the same creation time.
+    CreatedAt(SystemTime, Option<SystemTime>),
 }
 
 /// A tag that may be selected. Among tags of equal rank the running one wins, and then the more precise one:

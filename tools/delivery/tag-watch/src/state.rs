@@ -57,7 +57,7 @@ pub(crate) struct ImageState {
 }
 
 /// The metadata read from an image's config.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ImageInfo {
     #[serde(rename = "fits")]
     pub(crate) supports_platform: bool,
@@ -66,6 +66,16 @@ pub(crate) struct ImageInfo {
     /// The time at which a run with `--min-age` first saw the image, in RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_seen_at: Option<String>,
+    /// Present if `created` is not the time of the build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reproducible: Option<BuildBounds>,
+}
+
+/// The times between which a reproducible image was built, in RFC 3339.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BuildBounds {
+    pub(crate) base_created: Option<String>,
+    pub(crate) signed_at: Option<String>,
 }
 
 #[cfg(test)]

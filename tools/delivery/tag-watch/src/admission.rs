@@ -1,0 +1,88 @@
+//! Decides whether the image of a tag may run: by its platform, age and signature, and by the rollbacks.
+
+use image_signatures::{SignatureStatus, Signatures};
+use oci::Digest;
+use registry::Repository;
+
+use crate::choice::{SelectError, TagSelector};
+
+type Result<T, E = SelectError> = std::result::Result<T, E>;
+
+impl TagSelector<'_> {
+    /// Returns the digest of a tag if its image may run, and otherwise counts the tag as skipped. Candidates must come
+    /// with the best first.
+    pub(crate) fn usable_digest(&mut self, repository: &Repository, tag: &str) -> Result<Option<String>> {
+        let code = match self.resolve(repository, tag)? {
+            Ok(digest) => match self.objection(repository, tag, &digest)? {
+                Some(code) => code,
+                None => return Ok(Some(digest.to_string())),
+            },
+            Err(code) => code,
+        };
+        self.skip(code);
+        Ok(None)
+    }
+
+    /// Returns the digest of a tag, or the code of the reason to skip it.
+    pub(crate) fn resolve(&self, repository: &Repository, tag: &str) -> Result<Result<Digest, &'static str>> {
+        match repository.digest(tag) {
+            Err(error) if error.is_withheld() => {
+                cli::warn(format!("{}:{tag}: a policy of the registry withholds it", self.choice.image));
+                Ok(Err("withheld"))
+            }
+            // Registries also list tags whose image is gone.
+            digest => Ok(digest?.ok_or("gone")),
+        }
+    }
+
+    fn objection(
+        &mut self,
+        repository: &Repository,
+        tag: &str,
+        digest: &Digest,
+    ) -> Result<Option<&'static str>> {
+        let options = self.options;
+        let names_it = |name: &String| name == tag || name == digest.as_str();
+        let is_running = self.choice.current.as_ref().is_some_and(names_it);
+        let is_rolled_back = options.rolled_back.iter().any(names_it);
+        if is_rolled_back || self.rolled_back_at.is_some() && !is_running {
+            let created = self.image_info(repository, digest.as_str())?.creation_rank();
+            if is_rolled_back || created <= self.rolled_back_at {
+                self.rolled_back_at = self.rolled_back_at.take().max(created);
+                return Ok(Some("rolled_back"));
+            }
+        }
+        if options.platform.is_some() && !self.image_info(repository, digest.as_str())?.supports_platform {
+            return Ok(Some("platform"));
+        }
+        if let Some(key) = options.key {
+            let status = Signatures::new(repository.clone(), self.image, digest).verify(key)?;
+            if !matches!(status, SignatureStatus::Signed(_)) {
+                cli::warn(format!("{}:{tag}: the key has not signed it", self.choice.image));
+                return Ok(Some("unsigned"));
+            }
+        }
+        // A pinned digest tells that the running tag now names another image.
+        let has_moved =
+            options.key.is_some() && self.image.digest.as_ref().is_some_and(|pinned| pinned != digest);
+        Ok(((!is_running || has_moved) && self.is_too_new(repository, tag, digest)?).then_some("too_new"))
+    }
+
+    fn is_too_new(&mut self, repository: &Repository, tag: &str, digest: &Digest) -> Result<bool> {
+        let Some(min_age) = self.options.min_age else { return Ok(false) };
+        let info = self.image_info(repository, digest.as_str())?;
+        let hint = "with --state, the age counts from the run that first saw the image";
+        let Some(since) = info.available_since().or_else(|| info.stated_time()) else {
+            let reason = format!("{tag} has no real creation time, so its age is unknown");
+            return Err(SelectError::NoTag { code: "no_date", reason, hint });
+        };
+        let is_too_new = self.options.now.duration_since(since).unwrap_or_default() < min_age;
+        if !is_too_new && info.available_since().is_none() {
+            cli::warn_with_hint(
+                format!("{}:{tag} may have been built later than its date", self.choice.image),
+                hint,
+            );
+        }
+        Ok(is_too_new)
+    }
+}
