@@ -37,4 +37,10 @@ pub struct ChartImage {
     pub digest: Option<String>,
     /// Whether `helm template` showed this version.
     pub verified: bool,
+    /// In a history: the commit that put it into effect; absent for an uncommitted edit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// In a history: whether the file went back from it to an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rolled_back: Option<bool>,
 }

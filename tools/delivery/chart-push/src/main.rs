@@ -110,6 +110,9 @@ struct Args {
     /// Dry run: show the changes, push nothing
     #[arg(long)]
     plan: bool,
+    /// Fetch the whole history of the branch, for a command that reads it
+    #[arg(long)]
+    history: bool,
     /// Number of tries if others are faster or the server does not answer
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=1000))]
     tries: u32,

@@ -230,15 +230,17 @@ impl Pusher<'_> {
     }
 
     fn fetch(&self) -> Result<StartPoint, FailureReason> {
+        let history = if self.args.history { History::Full } else { History::Tip };
         if let Some(requests) = &self.merge_requests {
             return source_branch::choose_start_point(
                 &self.git,
                 requests,
                 &self.branch_name,
                 &self.args.branch,
+                history,
             );
         }
-        let target_tip = self.git.fetch(&self.args.branch, History::Tip)?;
+        let target_tip = self.git.fetch(&self.args.branch, history)?;
         Ok(StartPoint { branch: self.branch_name.clone(), target_tip, unmerged_tip: None })
     }
 

@@ -26,12 +26,13 @@ pub(crate) fn choose_start_point(
     requests: &MergeRequestClient,
     name: &str,
     target: &str,
+    history: History,
 ) -> Result<StartPoint, FailureReason> {
     let existing_branches = git.branches(&format!("{name}*"))?;
     let Some(number) = existing_branches.iter().filter_map(|branch| branch_number(name, branch)).max() else {
         return Ok(StartPoint {
             branch: name.to_owned(),
-            target_tip: git.fetch(target, History::Tip)?,
+            target_tip: git.fetch(target, history)?,
             unmerged_tip: None,
         });
     };

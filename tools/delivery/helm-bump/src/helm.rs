@@ -180,6 +180,25 @@ impl Chart<'_> {
         Ok(rendering)
     }
 
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Returns `appVersion` if a template uses it in place of an empty tag, as that of `helm create` does.
+    pub(crate) fn default_tag(&self) -> Option<String> {
+        let templates: String = self.read_templates().split_whitespace().collect();
+        let fallbacks = [
+            ":{{.Values.image.tag|default.Chart.AppVersion}}",
+            ":{{default.Chart.AppVersion.Values.image.tag}}",
+        ];
+        fallbacks.iter().find(|fallback| templates.contains(**fallback))?;
+        let path = self.directory.join("Chart.yaml");
+        let text =
+            self.overrides.get(&path).cloned().or_else(|| Some(fs::read_to_string(&path).ok()?.into()))?;
+        let stream = Stream::parse(split_bom(&text).1).ok()?;
+        stream.documents.first()?.root.get("appVersion")?.text().map(str::to_owned)
+    }
+
     /// Returns the text of the chart's own templates. Those that cannot be read are left out.
     pub(crate) fn read_templates(&self) -> String {
         let (mut text, mut directories) = (String::new(), vec![self.directory.join("templates")]);

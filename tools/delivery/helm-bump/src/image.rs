@@ -67,8 +67,10 @@ pub(crate) fn find_versions(
         let name = image_name(image);
         let uses = rendering.map(|rendering| rendering.main_uses(&name)).unwrap_or_default();
         let places = trees.iter().flat_map(|values| layout::find_places(values, image));
-        let written: BTreeSet<_> =
-            places.map(|place| place.version()).filter(|version| *version != (None, None)).collect();
+        let mut written: BTreeSet<_> = places.map(|place| place.version()).collect();
+        if written.remove(&(None, None)) && written.is_empty() && rendering.is_err() {
+            written.extend(chart.and_then(Chart::default_tag).map(|tag| (Some(tag), None)));
+        }
         // A chart may leave the tag out beside a digest.
         let verified = written.is_empty() || !uses.is_empty() && uses.iter().all(|image| image.tag.is_some());
         if let Err(error @ RenderError::Failed(_)) = rendering {
@@ -82,6 +84,8 @@ pub(crate) fn find_versions(
             tag,
             digest,
             verified,
+            commit: None,
+            rolled_back: None,
         };
         Ok(versions.into_iter().map(to_record).collect())
     })

@@ -57,6 +57,15 @@
 //! 1.4.1
 //! ```
 //!
+//! # Promotion and rollback
+//! `promote` copies the tag and the digest of an image from one environment's file to another's. It refuses a release
+//! without a digest.
+//!
+//! `history` reads the file's last 100 releases from Git, also across a rename. A release is `rolled_back` if the file
+//! then returned to an earlier one, by `rollback`, `git revert` or an edit. `rollback` sets the latest release before
+//! the running one that was not rolled back itself, and changes no other value. Name the bad release's tag: a second
+//! run then changes nothing, where it would go back further. Under chart-push(1), both need `--history`.
+//!
 //! # Verification
 //! If a values file is inside a chart and `helm` is installed, `--image` runs `helm template` before and after
 //! the edit. Every container of that image must get the new version, and no other image may change. If the
@@ -101,7 +110,7 @@
 // `plan` applies the options in memory to each `EditedFile`: `assign` the values, `policy` Flux's markers, `image`
 // the images and `chart` the versions. `image` finds each `Place` through `layout`, and `verify` proves
 // the edit through `helm`, `rendering` and `probe`. `unset` and `readers` reject unsafe edits, and `file` writes
-// the result.
+// the result. `releases` reads earlier versions through `git`.
 mod arguments;
 mod assign;
 mod chart;
@@ -109,6 +118,7 @@ mod create;
 mod document;
 mod edit;
 mod file;
+mod git;
 mod helm;
 mod image;
 mod key;
@@ -120,6 +130,7 @@ mod plan;
 mod policy;
 mod probe;
 mod readers;
+mod releases;
 mod rendering;
 mod scope;
 mod suggest;
@@ -137,7 +148,7 @@ use oci::Reference;
 use crate::assign::Assignment;
 use crate::chart::{Bump, ChartEdits};
 use crate::file::EditedFile;
-use crate::helm::{Helm, Overrides, RenderMode};
+use crate::helm::{Helm, RenderMode};
 use crate::path::Path;
 use crate::plan::ValueEdits;
 use crate::policy::Policy;
@@ -185,6 +196,63 @@ enum Command {
         #[arg(default_value = "-")]
         file: Input,
     },
+    /// Print the releases of an image that a file has had in Git, the running one last
+    History {
+        /// Name of the image
+        #[arg(long, value_name = "NAME")]
+        image: Reference,
+        #[command(flatten)]
+        chart: ChartArgs,
+        /// File in a Git repository
+        file: PathBuf,
+    },
+    /// Set the tag and digest that another environment has
+    Promote {
+        /// File of the environment that has the release
+        #[arg(long, value_name = "FILE")]
+        from: PathBuf,
+        #[command(flatten)]
+        release: ReleaseArgs,
+    },
+    /// Go back to the release before the running one
+    Rollback {
+        #[command(flatten)]
+        release: ReleaseArgs,
+    },
+}
+
+/// Command-line options of a promotion or a rollback.
+#[derive(clap::Args)]
+struct ReleaseArgs {
+    /// The image; with a tag or digest, only that release is promoted or rolled back
+    #[arg(long, value_name = "NAME[:TAG][@DIGEST]")]
+    image: String,
+    /// Raise this part of the chart's own version if anything changes
+    #[arg(long, value_name = "PART")]
+    bump: Option<Bump>,
+    #[command(flatten)]
+    chart: ChartArgs,
+    /// File of the environment, and for --bump its Chart.yaml
+    #[arg(required = true, num_args = 1..=2)]
+    files: Vec<PathBuf>,
+}
+
+impl ReleaseArgs {
+    fn deploy(&self, image: Reference, out: &mut Out) -> cli::Result {
+        let edits = EditArgs {
+            sets: Vec::new(),
+            literals: Vec::new(),
+            images: vec![image],
+            policies: Vec::new(),
+            all: true,
+            create: false,
+            app_version: None,
+            bump: self.bump,
+            render: RenderMode::Auto,
+            chart: self.chart.clone(),
+        };
+        apply(&edits, &self.files, out)
+    }
 }
 
 /// Command-line options that name the values, images and chart versions to change.
@@ -222,7 +290,7 @@ struct EditArgs {
 }
 
 /// Command-line options that say how to render a values file.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 struct ChartArgs {
     /// Directory of the chart that the values are for [default: the chart that contains the file]
     #[arg(long, value_name = "DIR")]
@@ -275,24 +343,32 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             edited_files.iter().try_for_each(|file| file.report(out))?;
             Ok(Answer::from(edited_files.is_empty()))
         }
-        Command::Apply { edits, files } => {
-            let edited_files = edit(edits, files.iter().cloned().map(Input::File))?;
-            file::write_all(&edited_files, edits.bump.is_some())?;
-            edited_files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
-            Ok(Answer::Yes)
-        }
+        Command::Apply { edits, files } => apply(edits, files, out),
         Command::Get { image, chart, file } => {
-            let (file, helm) = (EditedFile::read(file)?, chart.helm(RenderMode::Auto)?);
             let versions =
-                image::find_versions(&file, helm.find_chart(&file, &Overrides::new()).as_ref(), image)?;
-            if versions.is_empty() {
-                let reason = format!("no version of {}", rendering::image_name(image));
-                return Err(cli::Error::invalid(format!("looking in {}", file.name), reason));
-            }
+                releases::in_effect(&EditedFile::read(file)?, &chart.helm(RenderMode::Auto)?, image)?;
             versions.iter().try_for_each(|version| out.emit(version))?;
             Ok(Answer::Yes)
         }
+        Command::History { image, chart, file } => {
+            releases::history(file, chart, image)?.iter().try_for_each(|release| out.emit(release))?;
+            Ok(Answer::Yes)
+        }
+        Command::Promote { from, release } => {
+            release.deploy(releases::promotion_target(from, &release.chart, &release.image)?, out)
+        }
+        Command::Rollback { release } => {
+            let target = releases::rollback_target(&release.files[0], &release.chart, &release.image)?;
+            target.map_or(Ok(Answer::Yes), |image| release.deploy(image, out))
+        }
     }
+}
+
+fn apply(edits: &EditArgs, files: &[PathBuf], out: &mut Out) -> cli::Result {
+    let edited_files = edit(edits, files.iter().cloned().map(Input::File))?;
+    file::write_all(&edited_files, edits.bump.is_some())?;
+    edited_files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
+    Ok(Answer::Yes)
 }
 
 /// Reads the files, and applies the edits in memory.
