@@ -210,7 +210,7 @@ pub struct WatchedImage {
     /// A `Chart.yaml` whose patch version rises with each update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chart: Option<String>,
-    /// The order of tags: `semver`, `newest`, `numeric` or `lexical`; absent for `semver`.
+    /// The order of tags: `semver`, `newest`, `numeric`, `lexical` or `digest`; absent for `semver`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strategy: Option<String>,
     /// The allowed versions, such as `^1.4`.
@@ -219,6 +219,30 @@ pub struct WatchedImage {
     /// A regular expression for the allowed tags.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allow: Option<String>,
+    /// Patterns of tags to ignore, such as `*-debug`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ignore: Option<Vec<String>>,
+    /// A regular expression whose groups are the part of a tag to compare.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub extract: Option<String>,
+    /// Whether pre-releases are allowed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prereleases: Option<bool>,
+    /// Whether a tag may have another variant or count of numbers than the running one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub any_series: Option<bool>,
+    /// The least age of an image, such as `3d`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_age: Option<String>,
+    /// The platform that an image must support, such as `linux/arm64`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub require_platform: Option<String>,
+    /// The most images to inspect in a run; absent for 2000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_inspect: Option<u32>,
+    /// The file of the public key that must have signed an image. Its digest is then committed too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
 }
 
 impl crate::Platform {

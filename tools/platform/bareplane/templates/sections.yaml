@@ -42,4 +42,4 @@ image_updates:
   image: registry.lan/image-update:@release@
   schedule: "* * * * *"
   images:
-    - {name: registry.lan/shop/basket, file: basket/values.yaml, constraint: "^1"}
+    - {name: registry.lan/shop/basket, file: basket/values.yaml, constraint: "^1", public_key: /etc/bareplane/cosign.pub}

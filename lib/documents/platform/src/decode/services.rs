@@ -232,9 +232,20 @@ fn decode_watched_image(field: &Field) -> Option<WatchedImage> {
         name: keys.required("name", untagged_image).unwrap_or_default(),
         file: keys.required("file", line).unwrap_or_default(),
         chart: keys.optional("chart", line),
-        strategy: keys.optional("strategy", |f| word(f, &["semver", "newest", "numeric", "lexical"])),
+        strategy: keys
+            .optional("strategy", |f| word(f, &["semver", "newest", "numeric", "lexical", "digest"])),
         constraint: keys.optional("constraint", line),
         allow: keys.optional("allow", line),
+        ignore: keys.optional("ignore", |f| f.list(line)),
+        extract: keys.optional("extract", line),
+        prereleases: keys.optional("prereleases", Field::boolean),
+        any_series: keys.optional("any_series", Field::boolean),
+        min_age: keys.optional("min_age", |f| {
+            checked_text(f, |text| values::parse_duration(text).is_some(), "a duration, such as 3d")
+        }),
+        require_platform: keys.optional("require_platform", line),
+        max_inspect: keys.optional("max_inspect", |f| f.integer(1..=1_000_000)),
+        public_key: keys.optional("public_key", rules::path),
     };
     keys.finish();
     Some(image)

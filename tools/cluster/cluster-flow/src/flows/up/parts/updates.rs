@@ -1,5 +1,6 @@
 //! The part `updates`: the job that commits new image tags to the charts.
 
+use cli::Context;
 use data_encoding::BASE64;
 use platform::Platform;
 use serde_json::{Map, Value, json};
@@ -50,6 +51,17 @@ impl Part<Up> for Updates {
     }
 }
 
+/// Reads a public key. A private one must not reach the cluster by mistake.
+fn read_public_key(path: &str) -> cli::Result<String> {
+    let context = format!("reading the public key {path}");
+    let pem = std::fs::read_to_string(path).context(&context)?;
+    if !pem.contains("BEGIN PUBLIC KEY") || pem.contains("PRIVATE KEY") {
+        return Err(cli::Error::invalid(context, "expected only a public key in PEM format")
+            .hint("`openssl pkey -pubout` or `cosign public-key` derives it"));
+    }
+    Ok(pem)
+}
+
 /// Returns the manifest of the job that runs image-update(1). The job gets no credentials for Kubernetes, and of
 /// the document only what it needs.
 fn update_job(platform: &Platform) -> cli::Result<Value> {
@@ -66,7 +78,13 @@ fn update_job(platform: &Platform) -> cli::Result<Value> {
         }
         logins.insert(name.into(), settings);
     }
-    let updates = json!(platform.image_updates);
+    let mut updates = platform.image_updates.clone();
+    let images = updates.iter_mut().flat_map(|updates| &mut updates.images);
+    for (index, path) in images.filter_map(|image| image.public_key.as_mut()).enumerate() {
+        data.insert(format!("key-{index}"), BASE64.encode(read_public_key(path)?.as_bytes()).into());
+        *path = format!("/settings/key-{index}");
+    }
+    let updates = json!(updates);
     let settings = json!({"endpoints": {"charts": platform.endpoints.charts}, "logins": logins, "image_updates": updates});
     data.insert("settings.json".into(), BASE64.encode(settings.to_string().as_bytes()).into());
     let metadata = json!({"name": "image-update", "namespace": NAMESPACE, "labels": {"app.kubernetes.io/managed-by": "bareplane"}});
