@@ -4,7 +4,7 @@
 #   variables: {BAREPLANE_IMAGE: "registry.lan/bareplane-ci:0.1.0"}
 #   gate:
 #     extends: .bareplane-image                     # status 1 fails the job
-#     script: [junit-gate target/surefire-reports]
+#     script: ["junit-gate '**/target/*-reports'"]
 #   scan:
 #     extends: [.bareplane-image, .advice]          # status 1 is a warning, and the pipeline continues
 #     script: [scan-gate scan-policy.yaml scan.ndjson]

@@ -62,11 +62,12 @@ simulate_cluster() {
   local pods pod image digest
   while sleep 1; do
     rm -rf synced && git clone -q --depth 1 "file://$WORK/git/charts.git" synced
-    [ "$(helm show values synced/shop/basket | grep -c 1.0.0)" = 1 ] || helm template synced/shop/basket | kubectl apply -f - >/dev/null
+    [ "$(helm show values synced/shop/basket | grep -cF 1.0.0)" = 1 ] || helm template synced/shop/basket | kubectl apply -f - >/dev/null
     pods=$(kubectl -n shop get pods --field-selector status.phase=Pending -o json | jq -r '.items[] | "\(.metadata.name) \(.spec.containers[0].image)"')
     [ -z "$pods" ] ||
       while read -r pod image <&3; do
-        digest=$(skopeo_do "$WORK" inspect --format '{{.Digest}}' "docker://$image")
+        digest=${image#*@} image=${image%@*}
+        [[ $digest == sha256:* ]] || digest=$(skopeo_do "$WORK" inspect --format '{{.Digest}}' "docker://$image")
         jq -nc --arg image "$image" --arg id "${image%:*}@$digest" --arg now "$(date -u +%FT%TZ)" '{status: {phase: "Running",
           conditions: [{type: "Ready", status: "True"}, {type: "ContainersReady", status: "True"}],
           containerStatuses: [{name: "basket", $image, imageID: $id, ready: true, started: true, restartCount: 0, state: {running: {startedAt: $now}}}]}}' |

@@ -1,6 +1,6 @@
 // A Jenkins step that interprets the commands' exit statuses (bareplane(7)).
 //
-//   bareplane 'junit-gate target/surefire-reports'                        status 1 fails the stage
+//   bareplane 'junit-gate "**/target/*-reports"'                          status 1 fails the stage
 //   bareplane run: 'scan-gate scan-policy.yaml scan.ndjson', unstable: true   status 1 marks it unstable, and continues
 //
 // The command runs in the image of `image:` or of the variable BAREPLANE_IMAGE, with the Docker Pipeline plugin;

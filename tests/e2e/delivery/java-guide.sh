@@ -24,8 +24,7 @@ guide() { sed -n "/^#* $1/,\$p" "$ROOT/docs/delivery.md" | sed -n '/^```'"$2"'$/
 ci_site_up
 expect 0 publish_bases
 store_up "$WORK"
-openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out cosign.key
-openssl pkey -in cosign.key -pubout -out cosign.pub
+expect 0 sh -ec "$(guide 'The signing key' sh)"
 publish_feeds
 publish_java_feeds
 site_job python3 "$ROOT/tests/servers/feed-mirror.py" 8003 mirror requests
@@ -42,10 +41,11 @@ proved "the database and the CI image are in the registry"
 control_plane_up "$WORK/cluster" || fail "the API server does not come up"
 kubectl() { command kubectl --kubeconfig "$WORK/cluster/admin.conf" "$@"; }
 kubectl create namespace shop >/dev/null
+KUBECONFIG=cluster/admin.conf expect 0 bash -ec "$(guide 'From a Java' sh)"
 create_charts
 ln -s . git/shop
 site_job simulate_cluster
-jq -n --rawfile key cosign.key --rawfile kubeconfig cluster/admin.conf --rawfile logins config.json --arg user "$REGISTRY_USER" --arg password "$REGISTRY_PASSWORD" '
+jq -n --rawfile key cosign.key --rawfile kubeconfig ci.conf --rawfile logins config.json --arg user "$REGISTRY_USER" --arg password "$REGISTRY_PASSWORD" '
   def file($text): {type: "file", values: {"*": $text}};
   "\($user)\n\($password)" as $login |
   {jenkins: {"signing-key": $key, "registry-pull": $login, "registry-push": $login, "charts-token": "charts-secret", "kube-live": $kubeconfig},
@@ -61,8 +61,10 @@ copy_basket basket
 cp cosign.pub scan-policy.yaml basket
 mkdir basket/.mvn && echo -Dspotbugs.skip >basket/.mvn/maven.config
 echo '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' >basket/.mvn/jvm.config
-guide 'From a Java' dockerfile >basket/Dockerfile
-guide 'From a Java' yaml >basket/ci.yaml
+rm basket/Dockerfile
+expect 0 env -C basket bareplane init ci
+diff <(guide 'From a Java' dockerfile; guide 'From a Java' yaml) <(grep -hv '^#' basket/{Dockerfile,ci.yaml}) || fail "the guide shows other files"
+helm template basket/chart | expect 0 kubectl create --dry-run=server -f -
 render basket
 commit_and_push basket "a test fails"
 for system in jenkins gitlab; do

@@ -4,6 +4,7 @@
 # Weight: 0.5
 # Needs: need git=git
 # Suite: smoke
+# shellcheck disable=SC2016 # Maven's properties
 . "$(dirname "$0")/../lib.sh"
 cd "$WORK"
 mkdir alone
@@ -32,6 +33,22 @@ echo edited >>ci.yaml
 expect 2 bareplane init ci
 cat platform.yaml "$ROOT/tests/fixtures/examples/addons.yaml" | expect 0 inventory validate
 proved "the first documents are valid, and are never replaced"
+
+mkdir -p project/{server,model}
+echo '<project><groupId>lan.shop</groupId><version>${revision}</version><packaging>pom</packaging>
+  <properties><revision>2.1</revision><java.version>25</java.version></properties>
+  <modules><module>server</module><module>model</module></modules></project>' >project/pom.xml
+echo '<project><artifactId>model</artifactId></project>' >project/model/pom.xml
+echo '<project><artifactId>Web_API</artifactId><build><plugins><plugin><artifactId>spring-boot-maven-plugin</artifactId>
+  <configuration><classifier>exec</classifier></configuration></plugin></plugins></build></project>' >project/server/pom.xml
+echo own >project/scan-policy.yaml
+expect 0 env -C project "$BAREPLANE_BIN/bareplane" init ci
+expect 0 ci-render --target gitlab project/ci.yaml
+for text in temurin:25-jre PROJECT_VERSION=2.1 'server/target/Web_API-${PROJECT_VERSION}-exec.jar' registry.lan/shop/web-api; do
+  grep -qF "$text" project/{Dockerfile,chart/values.yaml} || fail "init ci has not written $text"
+done
+[ "$(cat project/scan-policy.yaml)" = own ] || fail "the policy was replaced"
+proved "init ci completes a Maven project for the module that is an application"
 
 port=$(free_port)
 cat >>platform.yaml <<END

@@ -17,7 +17,7 @@
 //!
 //! ```sh
 //! $ touch begun && mvn -B verify -Dmaven.test.failure.ignore
-//! $ junit-gate --newer-than begun --flaky fail '**/target/surefire-reports'
+//! $ junit-gate --newer-than begun --flaky fail '**/target/*-reports'
 //! ```
 //!
 //! To accept tests that are known to fail, save them once as a baseline:

@@ -12,13 +12,14 @@ use platform::SetupProblem;
 use quoting::yaml_string;
 
 use crate::discover::{self, Facts, Link, RootAccess};
+use crate::init_ci;
 use crate::init_pipeline::{self, PipelineArgs};
 
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
 const SECTIONS: &str = include_str!("../templates/sections.yaml");
 const UPKEEP: &str = include_str!("../templates/upkeep.yaml");
-const SCAN_POLICY: &str = include_str!("../templates/scan-policy.yaml");
-const SCAN_POLICY_FILE: &str = "scan-policy.yaml";
+pub(crate) const SCAN_POLICY: &str = include_str!("../templates/scan-policy.yaml");
+pub(crate) const SCAN_POLICY_FILE: &str = "scan-policy.yaml";
 const CI: &str = include_str!("../../../../tests/fixtures/examples/ci.yaml");
 /// The networks for pods and for services. The first pair that no host's network overlaps is used.
 const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
@@ -46,7 +47,7 @@ pub(crate) struct InitArgs {
     /// Write to FILE; `-` is standard output [default: the document's name, with .yaml]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Name of the cluster or pipeline
+    /// Name of the cluster, pipeline or Maven module
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
     /// Switch on add-ons, monitoring, logging, image updates, off-site backups and renewal, and write a scan policy too
@@ -139,6 +140,11 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             "--full is for a platform with at least one --worker",
         ));
     }
+    if args.document == Document::Ci
+        && let Some(application) = init_ci::find_application(&args.name)
+    {
+        return init_ci::run(&application, &path, out);
+    }
     if path.as_os_str() != "-" && path.exists() {
         return Err(Error::invalid(context, "it exists").hint("name another file with --out"));
     }
@@ -179,7 +185,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     Ok(Answer::Yes)
 }
 
-fn create_file(path: &Path, text: &str) -> Result<()> {
+pub(crate) fn create_file(path: &Path, text: &str) -> Result<()> {
     let file = OpenOptions::new().write(true).create_new(true).open(path);
     file.and_then(|mut file| file.write_all(text.as_bytes())).context(format!("writing {}", path.display()))
 }

@@ -26,6 +26,11 @@
 //!
 //! # Init
 //! `init` writes a commented `platform.yaml`, `pipeline.yaml`, `ci.yaml` or `scan-policy.yaml`, and never replaces a file.
+//!
+//! Beside a `pom.xml`, `init ci` writes the pipeline for that project, and adds those of a `Dockerfile`, `scan-policy.yaml`
+//! and a Helm chart that it lacks. Of several modules it takes the one that is an application; `--name` selects another
+//! by its `artifactId`. Profiles, and parents outside the directory, are not read.
+//!
 //! Given hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
 //! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.
 //! It also writes how it logged in: by which name, as which user, with which ssh configuration, and whether sudo
@@ -96,7 +101,9 @@ mod discover;
 mod help;
 mod history;
 mod init;
+mod init_ci;
 mod init_pipeline;
+mod maven;
 mod remote;
 mod status;
 
