@@ -66,6 +66,7 @@ def describe(layout: Path) -> dict[str, Any]:
                     files[path] = (member.isdir(), member.issym() or oct(member.mode & 0o7777), member.uid, member.gid, capabilities, content)
     config = json.loads(blob_path(layout, manifest["config"]["digest"]).read_text())
     settings = {key: config["config"].get(key) for key in SETTINGS} | {key: config.get(key) for key in ("architecture", "os", "author")}
+    settings["WorkingDir"] = settings["WorkingDir"] or "/"
     settings["Env"] = sorted(settings["Env"] or [])
     return files | {key: value for key, value in settings.items() if value}
 

@@ -37,7 +37,7 @@ expect 0 img-build --driver buildah -o oci:base.oci:1 base
 
 mkdir -p own/{target/lib,conf/empty,logs} && cd own
 touch target/{app-1.jar,lib/{a,b}.jar} logs/{a,keep}.log 'conf/a b' conf/.hidden && echo text >conf/tool
-chmod 4750 conf/tool && setcap cap_net_bind_service+ep target/app-1.jar && ln -s tool conf/link && ln conf/tool conf/hard && ln -s conf linked
+chmod 750 conf/tool && ln -s tool conf/link && ln conf/tool conf/hard && ln -s conf linked
 tar -czf conf.tgz --owner 7 --group 8 conf && tar -cf flat.tar -C conf . && echo text | gzip >text.gz
 printf 'Dockerfile*\n**/*.log\n!logs/keep.log\n' >.dockerignore
 csplit --silent --suppress-matched --prefix Dockerfile. - '/^$/' '{*}' <<'END'
@@ -115,6 +115,15 @@ proved "files, owners, modes and configuration are BuildKit's"
 if is_supplied DOCKERFILES "public Dockerfiles"; then
   python3 -B "$ROOT/tests/oracles/dockerfiles.py" base.oci "$DOCKERFILES" || fail "a public Dockerfile differs"
 fi
+
+mkdir rights && touch rights/{capable,setuid} && chmod 4750 rights/setuid && setcap cap_net_bind_service+ep rights/capable
+printf 'FROM scratch\nCOPY capable setuid /\n' >rights/Dockerfile
+for driver in builtin buildah; do
+  expect 0 img-build --driver $driver -o oci:$driver:1 rights
+  tar -C $driver --xattrs --xattrs-include '*' -xf "$driver/blobs/sha256/$(jq -r '.layers[0].digest[7:]' "$OUT")"
+  [ "$(stat -c %a $driver/setuid) $(getcap $driver/capable)" = "750 $driver/capable cap_net_bind_service=ep" ] || fail "$driver gives other rights"
+done
+proved "where the builders differ, in set-user-ID bits and capabilities, the result is buildah's"
 
 registry_plain "$WORK"
 expect 0 img-push oci:base.oci:1 "$PLAIN_REGISTRY/base:1"

@@ -23,7 +23,8 @@
 //! root, namespaces or account. It covers `FROM` with `ARG` and stages, `COPY` (with `--from`, `--chown`, `--chmod`,
 //! `--link` and `.dockerignore`), `ADD` of local files and of tar files with or without gzip, and all instructions that
 //! set metadata. Unlike Docker, it refuses a `COPY` that matches no file, and warns of one that puts several files onto
-//! one, or a directory in place of a link.
+//! one, or a directory in place of a link. As with buildah, a file of the context loses its set-user-ID bit, and keeps
+//! its capabilities; Docker does the opposite.
 //!
 //! Anything else in a needed stage, such as `RUN`, goes to buildah, and a message names it. So does a build with
 //! `--tag` or further options, one whose base is in buildah's store or cannot be pulled, and any pull on a machine

@@ -189,8 +189,7 @@ impl<'a> Planner<'a> {
         let apply = |stage: &mut Stage| {
             if is_add { archive::add(copy, stage, self.store.work_dir) } else { copy.apply(stage) }
         };
-        // BuildKit ignores --link beside --chown.
-        if owner.is_some() || instruction.flag("link", variables)?.is_none_or(|value| value == "false") {
+        if instruction.flag("link", variables)?.is_none_or(|value| value == "false") {
             return apply(stage);
         }
         let mut detached = stage.detached();
