@@ -51,6 +51,14 @@ expect 0 update
 [ "$(git -C charts.git show main:pins.yaml | grep -o "[0-9.]*@$digest" | xargs)" = "1.10.0@$digest 1.0.0@$digest" ] || fail "$(git -C charts.git show main:pins.yaml)"
 proved "a digest behind a tag is replaced, and the strategy digest adds one"
 
+printf '%s: {image: "%s/shop/api:1.4.1@sha256:%064d"}\n' a "$REGISTRY" 1 b "$REGISTRY" 2 >charts/mixed.yaml
+git -C charts pull -q origin main && git -C charts add . && git -C charts commit -qm mixed && git -C charts push -q origin HEAD:main
+jq '.image_updates.images |= [.[0] | .file = "mixed.yaml"]' settings.json >mixed.json
+expect 0 update --settings mixed.json
+assert_stderr 'several digests'
+[ "$(git -C charts.git show main:mixed.yaml | grep -c "1.10.0@$digest")" = 2 ] || fail "$(git -C charts.git show main:mixed.yaml)"
+proved "one tag with two digests is updated, with a warning"
+
 # Under another name the same server is another registry. It would accept the password if it got it.
 other=localhost:${REGISTRY##*:}
 printf 'a: {image: %s/shop/api:1.4.1}\nb: {image: %s/shop/web:1.0.0}\n' "$REGISTRY" "$other" >charts/two.yaml
