@@ -253,17 +253,20 @@ impl Kubeadm<'_> {
         node.remove(KUBELET_INSTANCE_CONFIG)
     }
 
-    /// Runs kubeadm, again after a transient failure.
+    /// Runs kubeadm, again after a transient failure. Its preflight gets minutes: a control plane's kubelet uses its
+    /// own API server, so the node may be not ready for a minute after that has restarted.
     fn run(&self, args: &[String], variables: &[(String, String)]) -> cli::Result<Result<(), RunError>> {
         let stop = StopSignal::on_signals().unavailable("catching signals")?;
-        let mut attempt = 1;
+        let (mut attempt, deadline) = (1, self.pod_deadline());
         loop {
             match self.invocation(args)?.run_with_env(variables) {
                 Err(failure) if attempt < MAX_ATTEMPTS && is_transient(&failure) && !stop.is_requested() => {
                     cli::warn(format!("kubeadm failed, and is run again: {failure}"));
                     self.remove_copies()?;
                     stop.sleep(RETRY_DELAY);
-                    attempt += 1;
+                    if !matches!(failure, RunError::Preflight(_)) || Instant::now() >= deadline {
+                        attempt += 1;
+                    }
                 }
                 result => return Ok(result.map(drop)),
             }
