@@ -242,6 +242,11 @@ host_cgroups() {
       [ ! -e "$group/cpu.shares" ] || echo 3072 >"$group/cpu.shares"
       [ ! -e "$group/cpu.weight" ] || echo 300 >"$group/cpu.weight"
     fi
+    # A balancer needs little, but loses its address if it has to wait for half a second.
+    if [ "$(host_field "$1" '.roles == ["lb"]')" = true ]; then
+      [ ! -e "$group/cpu.shares" ] || echo 12288 >"$group/cpu.shares"
+      [ ! -e "$group/cpu.weight" ] || echo 1200 >"$group/cpu.weight"
+    fi
     echo $$ >"$root/$LAB/$1/cgroup.procs"
   done
 }
