@@ -27,7 +27,7 @@ const fn entry(name: &'static str, namespace: &'static str, source: Source) -> E
     Entry { name, namespace, source }
 }
 
-pub(crate) const CATALOG: [Entry; 8] = [
+pub(crate) const CATALOG: [Entry; 9] = [
     entry("traefik", "ingress", Source::Chart("https://traefik.github.io/charts", "traefik", "41.3.0")),
     entry(
         "local-path",
@@ -52,6 +52,11 @@ pub(crate) const CATALOG: [Entry; 8] = [
     entry("elastic", "elastic", Source::Operator("eck-operator")),
     entry("strimzi", "kafka", Source::Chart("https://strimzi.io/charts", "strimzi-kafka-operator", "1.2.0")),
     entry("kafka", "kafka", Source::Operator("strimzi")),
+    entry(
+        "metrics-server",
+        "metrics-server",
+        Source::Chart("https://kubernetes-sigs.github.io/metrics-server", "metrics-server", "3.13.1"),
+    ),
 ];
 
 impl Addon {

@@ -5,6 +5,7 @@
 
 mod node_groups;
 mod operation;
+mod protection;
 mod services;
 mod settings;
 
@@ -38,6 +39,9 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let hosts = keys.required("hosts", |f| f.list(|f| Some(decode_host(f, &defaults)))).unwrap_or_default();
     let packages = keys.optional("packages", operation::decode_packages).unwrap_or_default();
     let maintenance = keys.optional("maintenance", operation::decode_maintenance).unwrap_or_default();
+    let firewall = keys.optional("firewall", protection::decode_firewall);
+    let hardening = keys.optional("hardening", protection::decode_hardening);
+    let tls = keys.optional("tls", protection::decode_tls);
     let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
     let logins = keys.optional_or("logins", BTreeMap::new(), services::decode_logins);
     let monitoring = keys.optional("monitoring", services::decode_monitoring);
@@ -54,6 +58,9 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
         hosts,
         packages,
         maintenance,
+        firewall,
+        hardening,
+        tls,
         endpoints,
         logins,
         monitoring,
@@ -101,6 +108,7 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         oidc: keys.optional("oidc", settings::decode_oidc),
         encryption: keys.optional("encryption", settings::decode_encryption),
         pod_security: keys.optional("pod_security", settings::decode_pod_security),
+        kubelet_certificates: keys.optional("kubelet_certificates", protection::decode_kubelet_certificates),
         backup: keys.optional("backup", settings::decode_backup),
         certificate_renewal: keys.optional("certificate_renewal", settings::decode_certificate_renewal),
     };

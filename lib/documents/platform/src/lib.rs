@@ -12,6 +12,7 @@ mod derive;
 mod model;
 mod node_groups;
 mod operation;
+mod protection;
 mod rules;
 #[cfg(feature = "schema")]
 mod schema;
@@ -30,6 +31,7 @@ pub use node_groups::{NodeGroup, NodeSettings, Taint};
 pub use operation::{
     CniPort, Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, Proxy, Selinux, TurnCheck,
 };
+pub use protection::{Firewall, Hardening, KubeletCertificates, OpenPort, Tls};
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use select::Selector;

@@ -39,6 +39,15 @@ pub struct Platform {
     /// Settings of every roll.
     #[serde(default, skip_serializing_if = "is_default")]
     pub maintenance: Maintenance,
+    /// The hosts' firewall; absent to only open ports in one that they have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub firewall: Option<crate::Firewall>,
+    /// Hardening of the hosts' operating system; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hardening: Option<crate::Hardening>,
+    /// The certificate of what the platform publishes; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<crate::Tls>,
     /// External services that the platform uses.
     #[serde(default)]
     pub endpoints: Endpoints,
@@ -137,6 +146,9 @@ pub struct Cluster {
     /// The Pod Security Standard of namespaces that have no label of their own; absent to admit any pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_security: Option<crate::PodSecurity>,
+    /// The kubelets' serving certificates; absent for self-signed ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubelet_certificates: Option<crate::KubeletCertificates>,
     /// Scheduled backups; absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-pub(crate) const LOGIN_NAMES: [&str; 13] = [
+pub(crate) const LOGIN_NAMES: [&str; 14] = [
     "airflow",
     "argocd",
     "backup",
@@ -12,6 +12,7 @@ pub(crate) const LOGIN_NAMES: [&str; 13] = [
     "charts",
     "elasticsearch",
     "jenkins",
+    "kafka",
     "kibana",
     "mail",
     "nifi",
@@ -131,6 +132,9 @@ pub struct Logging {
     /// Whether the logs of a pod are left out if its annotations say so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exclude_annotated: bool,
+    /// Whether the file of `cluster.audit` is shipped too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audit: bool,
     /// The dashboards, as a file for kibana-objects; absent for the starter dashboard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dashboards: Option<String>,
@@ -246,11 +250,11 @@ pub struct WatchedImage {
 }
 
 impl crate::Platform {
-    /// Returns the document without its add-ons, whose values may hold passwords. Their listeners stay in
-    /// `load_balancing`.
+    /// Returns the document without its add-ons, whose values may hold passwords. Their ports stay in
+    /// `load_balancing` and `firewall`.
     #[must_use]
     pub fn without_addons(&self) -> Self {
-        let mut platform = Self { addons: Vec::new(), ..self.clone() };
+        let mut platform = Self { addons: Vec::new(), firewall: self.resolved_firewall(), ..self.clone() };
         if let Some(plugin) = &mut platform.cluster.other_cni {
             plugin.addon = None;
         }
@@ -282,7 +286,7 @@ impl crate::Platform {
         format!("bareplane-{}", self.cluster.name)
     }
 
-    /// Returns the name of the data stream for the logs of `source`, which is `pods` or `journal`.
+    /// Returns the name of the data stream for the logs of `source`, which is `pods`, `journal` or `audit`.
     pub fn log_stream(&self, source: &str) -> String {
         format!("logs-{source}-{}", self.cluster.name)
     }

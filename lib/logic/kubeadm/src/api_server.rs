@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use platform::{ApiServer, Audit, AuditLevel, Cluster, Oidc, PodSecurity};
+use platform::{ApiServer, Audit, AuditLevel, Cluster, KubeletCertificates, Oidc, PodSecurity};
 use serde_json::{Value, json};
 
 use crate::encryption::{ENCRYPTION_CONFIG, ENCRYPTION_FLAG};
@@ -37,6 +37,9 @@ pub(crate) fn flags(cluster: &Cluster) -> Vec<(&str, String)> {
     }
     if cluster.pod_security.is_some() {
         flags.push(("admission-control-config-file", file_path(ApiServer::POD_SECURITY_FILE)));
+    }
+    if cluster.kubelet_certificates == Some(KubeletCertificates::Verified) {
+        flags.push(("kubelet-certificate-authority", format!("{PKI_DIR}/ca.crt")));
     }
     flags.extend(crate::document::flag_list(&cluster.api_server.flags));
     flags
@@ -78,6 +81,12 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
     // kubeadm mounts only the directory of its certificates.
     let is_pki_mounted =
         config["certificatesDir"].as_str().is_none_or(|dir| Path::new(dir) == Path::new(PKI_DIR));
+    if !is_pki_mounted && cluster.kubelet_certificates == Some(KubeletCertificates::Verified) {
+        return invalid(
+            "with your own certificatesDir, set cluster.kubelet_certificates to signed, and name its ca.crt in the \
+             API server's flag kubelet-certificate-authority",
+        );
+    }
     let has_oidc_ca = cluster.oidc.as_ref().is_some_and(|oidc| oidc.ca.is_some());
     if !is_pki_mounted && (has_oidc_ca || cluster.encryption.is_some()) {
         volumes.push(("default-pki", PKI_DIR, true));

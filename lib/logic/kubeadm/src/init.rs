@@ -351,6 +351,7 @@ fn kubelet_configuration(platform: &Platform) -> Value {
         ("cgroupDriver", Some(json!("systemd"))),
         ("maxPods", Some(json!(platform.cluster.max_pods))),
         ("failSwapOn", Some(json!(swap.is_none()))),
+        ("serverTLSBootstrap", platform.cluster.kubelet_certificates.map(|_| json!(true))),
         ("memorySwap", swap.map(|behaviour| json!({"swapBehavior": behaviour}))),
     ])
 }

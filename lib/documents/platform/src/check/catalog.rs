@@ -29,6 +29,7 @@ impl Validator<'_> {
         match entry.name {
             "metallb" => self.check_address_pool(&format!("{path}.values.addresses"), addon),
             "elastic" => self.check_elastic(&path, addon),
+            "kafka" => self.check_kafka_login(&path),
             _ => {}
         }
     }
@@ -50,6 +51,22 @@ impl Validator<'_> {
             if !is_valid {
                 self.report(format!("{path}.values.{key}"), format!("expected {expected}"));
             }
+        }
+    }
+
+    fn check_kafka_login(&self, path: &str) {
+        let Some(login) = self.platform.logins.get("kafka") else { return };
+        if self.platform.tls.is_none() || self.platform.endpoints.kafka.is_empty() {
+            self.report(
+                path,
+                "with logins.kafka, it needs endpoints.kafka, and a certificate for that host in tls",
+            );
+        }
+        if !login.user.as_deref().is_none_or(crate::rules::is_domain) {
+            self.report(
+                "logins.kafka.user",
+                "Strimzi needs a name of lower-case letters, digits, `-` and `.`",
+            );
         }
     }
 

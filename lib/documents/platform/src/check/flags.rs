@@ -47,6 +47,14 @@ impl Validator<'_> {
             ("fail-swap-on", "cluster.swap"),
         ];
         self.check_managed(section, flags, &managed);
+        if self.platform.cluster.kubelet_certificates.is_some() {
+            let own_certificate = ["tls-cert-file", "rotate-server-certificates"];
+            self.check_managed(
+                section,
+                flags,
+                &own_certificate.map(|flag| (flag, "cluster.kubelet_certificates")),
+            );
+        }
         // kubeadm writes these flags unquoted into one variable, which systemd splits into words.
         let breaks_word = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\');
         for (name, _) in flags.iter().filter(|(_, value)| value.contains(breaks_word)) {
@@ -89,6 +97,9 @@ impl Validator<'_> {
                 let message = format!("cluster.pod_security writes {}", ApiServer::POD_SECURITY_FILE);
                 self.report_with_hint("cluster.api_server.files", message, "choose another name");
             }
+        }
+        if cluster.kubelet_certificates == Some(crate::KubeletCertificates::Verified) {
+            managed.push(("kubelet-certificate-authority", "cluster.kubelet_certificates"));
         }
         self.check_managed("api_server", &cluster.api_server.flags, &managed);
         let node_ports = cluster.api_server.flags.get("service-node-port-range");

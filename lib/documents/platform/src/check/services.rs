@@ -30,6 +30,9 @@ impl Validator<'_> {
                 "expected only user and password; the Zabbix server verifies with its own CAs",
             );
         }
+        if self.platform.logins.get("kafka").is_some_and(|login| login.password.is_none()) {
+            self.report("logins.kafka", "expected a user and a password for SCRAM");
+        }
         let mut names = BTreeSet::new();
         for (index, addon) in self.platform.addons.iter().enumerate() {
             if !names.insert(&addon.name) {
@@ -81,6 +84,9 @@ impl Validator<'_> {
                 "the hosts need a login too, and do not get logins.elasticsearch",
                 "add `shipper`, with a user that may only create documents",
             );
+        }
+        if logging.audit && self.platform.cluster.audit.is_none() {
+            self.report_with_hint("logging.audit", "there is no audit log", "add `audit: {}` to cluster");
         }
         if logging.dashboards.is_some() && self.platform.endpoints.kibana.is_none() {
             self.report("logging.dashboards", "dashboards need endpoints.kibana");

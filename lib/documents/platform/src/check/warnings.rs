@@ -15,6 +15,7 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_tag_rules();
     validator.check_node_groups();
     validator.check_flag_effects();
+    validator.check_certificates_are_used();
     for (index, addon) in platform.addons.iter().enumerate().filter(|(_, addon)| addon.is_chart()) {
         validator.check_no_reference(&format!("addons[{index}].values"), &addon.values.clone().into());
     }
@@ -54,6 +55,25 @@ impl Validator<'_> {
                     "list {name: local-path} before it, or name your class in values.storage_class",
                 );
             }
+        }
+    }
+
+    fn check_certificates_are_used(&self) {
+        let platform = self.platform;
+        let kafka = platform.logins.get("kafka").and(platform.built_in_addon("kafka"));
+        if platform.tls.is_some() && platform.built_in_addon("traefik").or(kafka).is_none() {
+            let hint = "add {name: traefik} to addons, or give it to your own ingress controller";
+            self.report_with_hint("tls", "no add-on presents this certificate", hint);
+        }
+        if platform.built_in_addon("metrics-server").is_some()
+            && platform.cluster.kubelet_certificates.is_none()
+        {
+            let hint = "add `kubelet_certificates: verified` to cluster";
+            self.report_with_hint(
+                "addons",
+                "metrics-server refuses kubelets with self-signed certificates",
+                hint,
+            );
         }
     }
 

@@ -141,7 +141,7 @@ pub(super) fn decode_other_cni(field: &Field) -> Option<OtherCni> {
     Some(cni)
 }
 
-fn cni_port(field: &Field) -> Option<CniPort> {
+pub(super) fn cni_port(field: &Field) -> Option<CniPort> {
     let text = field.scalar_text()?;
     let port = text.split_once('/').filter(|(_, protocol)| matches!(*protocol, "tcp" | "udp")).and_then(
         |(number, protocol)| {

@@ -156,6 +156,7 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
         image: keys.optional("image", rules::config_token),
         max_spool_bytes: keys.optional("max_spool_bytes", size),
         exclude_annotated: keys.optional_or("exclude_annotated", false, Field::boolean),
+        audit: keys.optional_or("audit", false, Field::boolean),
         dashboards: keys.optional("dashboards", line),
     };
     keys.finish();
