@@ -95,9 +95,13 @@ impl Certificate {
 
 /// Returns the DNS names and IP addresses in the `subjectAltName` extension.
 fn subject_alt_names(parsed: &X509Certificate) -> (Vec<String>, Vec<IpAddr>) {
-    let (mut names, mut addresses) = (Vec::new(), Vec::new());
     let extension = parsed.subject_alternative_name().ok().flatten();
-    for name in extension.iter().flat_map(|extension| &extension.value.general_names) {
+    extension.map(|extension| names_and_addresses(&extension.value.general_names)).unwrap_or_default()
+}
+
+pub(crate) fn names_and_addresses(general_names: &[GeneralName]) -> (Vec<String>, Vec<IpAddr>) {
+    let (mut names, mut addresses) = (Vec::new(), Vec::new());
+    for name in general_names {
         match name {
             GeneralName::DNSName(name) => names.push((*name).to_owned()),
             GeneralName::IPAddress(bytes) => {

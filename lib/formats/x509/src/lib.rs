@@ -16,11 +16,13 @@ mod certificate;
 mod channel_binding;
 mod key;
 mod kubeconfig;
+mod request;
 
 pub use certificate::Certificate;
 pub use channel_binding::end_point_hash;
 pub use key::public_key;
 pub use kubeconfig::{CertificateSource, KubeconfigEntry, kubeconfig_certificates};
+pub use request::ServerRequest;
 
 use fault::{Fault, FaultKind};
 use rustls::pki_types::CertificateDer;

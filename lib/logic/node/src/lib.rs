@@ -39,6 +39,7 @@ mod swap;
 mod sysctl;
 
 pub use containerd::{ContainerdSupport, wanted_containerd};
+pub use firewall::own::HostFirewall;
 pub use kernel::Kernel;
 pub use kubernetes_url::KubernetesUrl;
 pub use machine::Machine;

@@ -46,6 +46,13 @@
 //! `nft`, so that they choose another. A write may still time out if its etcd member is the
 //! leader. A worker restarts only its kubelet, and not while it is cordoned or has no API.
 //!
+//! # Serving certificates of kubelets
+//!
+//! With `cluster.kubelet_certificates`, each kubelet requests its certificate from the cluster, and
+//! again before it expires. `approve` runs as a service on every control plane. It approves a request
+//! only if a node of the document has made it, for no more than that host's name, with or without
+//! `network.domain`, and its addresses. Any other stays pending, with the warning `signing-request`.
+//!
 //! # Checks
 //!
 //! - external-ca: a certificate is due, but its CA's key is not on this node
@@ -78,12 +85,14 @@
 // `plan` decides what is due, from `certificates` (kubeadm's) and `kubelet`. `apply` does it, with `issuer`
 // for the calls of kubeadm, and `verify` checks the result.
 mod apply;
+mod approver;
 mod certificates;
 mod diversion;
 mod issuer;
 mod kubelet;
 mod marks;
 mod plan;
+mod signing_request;
 mod turn;
 mod verify;
 
@@ -136,6 +145,8 @@ enum Command {
         #[arg(long, value_name = "TIME", default_value = "8m")]
         timeout: cli::Duration,
     },
+    /// Approve the serving certificates of the document's kubelets, until stopped
+    Approve(NodeArgs),
     /// Print a new client certificate and its private key for another node's kubelet
     Issue {
         #[command(flatten)]
@@ -230,6 +241,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             apply::apply(&node, &options.kubeadm, &plan, credentials, *take_turns, deadline, out)?;
             turn.into_iter().for_each(Turn::finish);
             Ok(Answer::Yes)
+        }
+        Command::Approve(node) => {
+            approver::run(&Node::open(&node.file, node.host.as_deref(), &node.root)?, out)
         }
         Command::Issue { node: options, recipient, node_name } => {
             let mut node = options.open()?;

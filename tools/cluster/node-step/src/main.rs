@@ -29,6 +29,8 @@ mod backup_timer;
 mod balancer;
 mod chart;
 mod cluster;
+mod firewall;
+mod hardening;
 mod kubeconfig;
 mod node_groups;
 mod objects;
@@ -36,6 +38,7 @@ mod packages;
 mod pod_security;
 mod redact;
 mod reset;
+mod rollback;
 mod sources;
 mod step;
 
@@ -93,6 +96,14 @@ enum Command {
     Addon(WithMode<addon::Args>),
     /// Set up the timer that backs up a control plane; `check` only validates the schedule
     BackupTimer(WithMode<backup_timer::Args>),
+    /// Load or remove the document's firewall; needs `confirm`
+    Firewall(WithMode<rollback::Args>),
+    /// Fix what os-audit finds; needs `confirm`
+    Hardening(WithMode<rollback::Args>),
+    /// Keep the last change of the firewall or of the hardening
+    Confirm(WithMode<()>),
+    /// Undo that change, unless it is confirmed
+    Rollback(WithMode<()>),
     /// Print the name and CA of this host's cluster
     Identify,
     /// Run `kubeadm reset`, and remove what it leaves
@@ -159,6 +170,10 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::SpreadDns(call) => call.run(step, |step, ()| cluster::spread_dns(step)),
         Command::Addon(call) => call.run(step, addon::run),
         Command::BackupTimer(call) => call.run(step, backup_timer::run),
+        Command::Firewall(call) => call.run(step, firewall::run),
+        Command::Hardening(call) => call.run(step, hardening::run),
+        Command::Confirm(call) => call.run(step, |step, ()| rollback::confirm(step)),
+        Command::Rollback(call) => call.run(step, |step, ()| rollback::run(step)),
         Command::Identify => reset::identify(step),
         Command::Reset(call) => call.run(step, reset::reset),
         Command::StopBalancer(call) => call.run(step, |step, ()| reset::stop_balancer(step)),

@@ -6,6 +6,7 @@
 
 mod firewalld;
 pub(crate) mod nft;
+pub(crate) mod own;
 pub(crate) mod ports;
 pub(crate) mod ufw;
 

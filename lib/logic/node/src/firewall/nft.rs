@@ -160,7 +160,7 @@ fn format_state(version: &str, jumps: usize) -> String {
 }
 
 /// Renders the accept rules for one rule, one for each address family that the table handles.
-fn accept_rules(rule: &Rule, family: &str) -> Vec<String> {
+pub(super) fn accept_rules(rule: &Rule, family: &str) -> Vec<String> {
     let matcher = match (rule.protocol, rule.port_range("-")) {
         (Protocol::Tcp | Protocol::Udp, Some(range)) => format!("{} dport {range}", rule.protocol.name()),
         (Protocol::Other(number, _), _) => format!("meta l4proto {number}"),

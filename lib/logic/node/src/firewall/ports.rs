@@ -168,7 +168,7 @@ fn calico_rules(platform: &Platform) -> Vec<Rule> {
 }
 
 /// Returns the addresses of hosts as /32 or /128 networks.
-fn host_cidrs<'a>(hosts: impl Iterator<Item = &'a Host>) -> Vec<Cidr> {
+pub(super) fn host_cidrs<'a>(hosts: impl Iterator<Item = &'a Host>) -> Vec<Cidr> {
     let addresses: Vec<IpAddr> = hosts.flat_map(Host::addresses).collect();
     addresses
         .into_iter()
