@@ -94,7 +94,7 @@ hosts_save() {
   mkdir -p "$1"/{state,disks}
   for name in $(host_names); do host_kill "$name"; done
   for name in $(host_names); do
-    rm -rf "$STATE/disks/$name"/root/var/{log/{journal,pods,containers}/*,lib/{cni,kubelet/pods,node-logs,bareplane/shipper}}
+    rm -rf "$STATE/disks/$name"/root/var/{log/{journal,pods,containers,kubernetes/audit}/*,lib/{cni,kubelet/pods,node-logs,bareplane/shipper}}
     cp -a --sparse=always "$STATE/disks/$name/up" "$1/disks/$name"
     ! are_images_pulled || copy_image_store "$STATE/disks/$name/containerd" "$1/disks/$name.containerd"
   done

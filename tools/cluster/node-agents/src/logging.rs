@@ -9,15 +9,17 @@ use crate::unit_file::{environment, exec_start, minutely_timer, service, wanted_
 pub(crate) const JOURNAL_SERVICE: &str = "/etc/systemd/system/bareplane-logs-journal.service";
 pub(crate) const PODS_SERVICE: &str = "/etc/systemd/system/bareplane-logs-pods.service";
 pub(crate) const METADATA_SERVICE: &str = "/etc/systemd/system/bareplane-logs-metadata.service";
+pub(crate) const AUDIT_SERVICE: &str = "/etc/systemd/system/bareplane-logs-audit.service";
 const HEARTBEAT_SERVICE: &str = "/etc/systemd/system/bareplane-heartbeat.service";
 pub(crate) const HEARTBEAT_TIMER: &str = "/etc/systemd/system/bareplane-heartbeat.timer";
 const BOOT_DROP_IN: &str = "/etc/systemd/system/multi-user.target.d/50-bareplane-logging.conf";
-const PATHS: [&str; 8] = [
+const PATHS: [&str; 9] = [
     SHIPPER_SECRET,
     SHIPPER_CA,
     JOURNAL_SERVICE,
     PODS_SERVICE,
     METADATA_SERVICE,
+    AUDIT_SERVICE,
     HEARTBEAT_SERVICE,
     HEARTBEAT_TIMER,
     BOOT_DROP_IN,
@@ -75,6 +77,12 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
             service("Watch the pods of this node", &(exec_start(&watch, false) + RESTART)),
         );
         units.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
+    }
+    if let Some(path) = platform.shipped_audit_log().filter(|_| host.has_role(Role::ControlPlane)) {
+        let filters = format!("log-parse -q --checkpoint {STATE_DIR}/parsed-audit | ");
+        let settings = shipper("audit", "log-tail", &filters, &["--host", &host.name, path]);
+        section.add(AUDIT_SERVICE, service("Ship the audit log", &settings));
+        units.push("bareplane-logs-audit.service");
     }
     // The limit hides systemd's own two lines about each run.
     let heartbeat = exec_start(

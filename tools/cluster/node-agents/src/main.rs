@@ -29,6 +29,7 @@
 //! - `bareplane-logs-journal.service` ships the host's journal.
 //! - `bareplane-logs-pods.service` ships the logs of a node's pods.
 //! - `bareplane-logs-metadata.service` watches their labels and annotations, as the kubelet.
+//! - `bareplane-logs-audit.service` ships a control plane's audit log, with `logging.audit`.
 //! - `bareplane-heartbeat.timer` logs one line a minute, by which `bareplane status` knows that logs arrive.
 //!
 //! The shippers run outside the cluster, so they also report why it is down. Rejected events are kept in
@@ -37,6 +38,7 @@
 //! # Backup and renewal
 //! - With `cluster.backup.offsite`, `bareplane-backup.service` of a control plane ends with backup-store(1).
 //! - With `cluster.certificate_renewal`, `bareplane-renewal.timer` runs kubeadm-renew(1) on each node.
+//! - With `cluster.kubelet_certificates`, `bareplane-approver.service` runs its `approve` on each control plane.
 //!
 //! # Secrets
 //! The document names secrets and files on the operator's machine. There, `stage` collects them in a
@@ -48,8 +50,9 @@
 //! 0 the host matches the document, or was changed; 1 changes are pending, a unit does not run, or `undo` is
 //! refused; 2 invalid arguments, document or secret; 3 systemd does not respond, or the disk is full.
 
-// `monitoring`, `logging`, `backup` and `renewal` each render a `Section`: files, and the units that depend on them. `sources`
+// A module for each `Kind` renders a `Section`: files, and the units that depend on them. `sources`
 // reads the secrets for them. `systemd` brings the running units into line with the files.
+mod approver;
 mod backup;
 mod logging;
 mod monitoring;
@@ -172,6 +175,7 @@ impl TargetArgs {
             Kind::Logging => logging::render(&setting),
             Kind::Backup => backup::render(&setting),
             Kind::Renewal => renewal::render(&setting),
+            Kind::Approver => approver::render(&setting),
         };
         let sections = self.document.kinds().into_iter().map(render).collect::<cli::Result<Vec<_>>>()?;
         let entries = sections.iter().flat_map(Section::entries).collect();

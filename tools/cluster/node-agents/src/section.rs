@@ -15,10 +15,12 @@ pub(crate) enum Kind {
     Logging,
     Backup,
     Renewal,
+    Approver,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 4] = [Self::Monitoring, Self::Logging, Self::Backup, Self::Renewal];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Monitoring, Self::Logging, Self::Backup, Self::Renewal, Self::Approver];
 }
 
 pub(crate) struct Setting<'a> {

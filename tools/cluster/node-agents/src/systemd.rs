@@ -14,7 +14,7 @@ use records::{Action, Change, Finding, Rule, Severity};
 
 use crate::section::Kind;
 use crate::sources::{PSK, SHIPPER_CA, SHIPPER_SECRET};
-use crate::{TOOL, backup, logging, monitoring, renewal};
+use crate::{TOOL, approver, backup, logging, monitoring, renewal};
 
 const MARKER_DIR: &str = "/run/bareplane-agents";
 const SYSTEMCTL_TIMEOUT: Duration = Duration::from_mins(2);
@@ -37,7 +37,7 @@ const fn unit(kind: Kind, name: &'static str, files: &'static [&'static str]) ->
     Unit { kind, name, files, is_packaged: false }
 }
 
-static UNITS: [Unit; 9] = [
+static UNITS: [Unit; 11] = [
     Unit {
         is_packaged: true,
         ..unit(
@@ -55,9 +55,15 @@ static UNITS: [Unit; 9] = [
     ),
     unit(Kind::Logging, "bareplane-logs-pods.service", &[logging::PODS_SERVICE, SHIPPER_SECRET, SHIPPER_CA]),
     unit(Kind::Logging, "bareplane-logs-metadata.service", &[logging::METADATA_SERVICE]),
+    unit(
+        Kind::Logging,
+        "bareplane-logs-audit.service",
+        &[logging::AUDIT_SERVICE, SHIPPER_SECRET, SHIPPER_CA],
+    ),
     unit(Kind::Logging, "bareplane-heartbeat.timer", &[logging::HEARTBEAT_TIMER]),
     Unit { is_packaged: true, ..unit(Kind::Backup, "bareplane-backup.timer", &[backup::DROP_IN]) },
     unit(Kind::Renewal, "bareplane-renewal.timer", &[renewal::TIMER]),
+    unit(Kind::Approver, "bareplane-approver.service", &[approver::SERVICE, approver::DOCUMENT]),
 ];
 
 pub(crate) fn units_of(kinds: &[Kind]) -> impl Iterator<Item = &'static Unit> {

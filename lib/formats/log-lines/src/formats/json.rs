@@ -58,6 +58,7 @@ const TIME_NAMES: &[&str] = &[
     "instant",
     "t.$date",
     "__REALTIME_TIMESTAMP",
+    "stageTimestamp",
 ];
 /// Fields that imply a level: Serilog's time, the caller, verbosity and error of Kubernetes, `MongoDB`'s time and letter.
 const HINT_NAMES: &[&str] = &["@t", "caller", "v", "err", "t.$date", "s"];
