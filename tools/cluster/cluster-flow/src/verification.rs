@@ -99,14 +99,18 @@ impl Run {
         self.early_traffic_check.take().map_or(Ok(()), |call| call.started.wait().map(drop))
     }
 
-    /// Checks the traffic. The early check counts only if the run has changed nothing.
     pub(crate) fn verify_traffic(&mut self) -> Outcome {
+        self.findings.is_unresolved |= !self.check_traffic()?;
+        Ok(())
+    }
+
+    /// Returns whether the traffic passes. The early check counts only if the run has changed nothing.
+    pub(crate) fn check_traffic(&mut self) -> Outcome<bool> {
         if self.report.has_changes {
             self.discard_early_traffic_check()?;
         }
         let call = self.early_traffic_check.take().map_or_else(|| self.start_traffic_check(), Ok)?;
         let reply = self.finish_on(call, Negative::Failure)?;
-        self.findings.is_unresolved |= !self.evaluate_verification(&reply)?;
-        Ok(())
+        self.evaluate_verification(&reply)
     }
 }

@@ -126,6 +126,19 @@ impl Run {
     }
 
     fn ssh_fan(&self, hosts: &Hosts, verb: &str, args: &[String]) -> Outcome<Started> {
+        self.ssh_fan_with(&["--control-path", &self.control_path(), "--keep", "2m"], hosts, verb, args)
+    }
+
+    /// Logs in over new connections, and returns the results.
+    pub(crate) fn try_new_logins(&mut self, hosts: &Hosts) -> Outcome<Vec<HostResult>> {
+        let command = Remote::system("true").timeout("1m").fan_options(&["--retry", "1"]);
+        let (verb, args) = self.fan_args(hosts, &command)?;
+        // This directory has no socket. Without the option, the user's own shared connections would count.
+        let sharing = ["--control-path", &self.work.path("ssh-new")];
+        Ok(self.ssh_fan_with(&sharing, hosts, verb, &args)?.wait()?.results()?)
+    }
+
+    fn ssh_fan_with(&self, sharing: &[&str], hosts: &Hosts, verb: &str, args: &[String]) -> Outcome<Started> {
         if hosts.is_empty() {
             return Ok(Started::default());
         }
@@ -138,7 +151,7 @@ impl Run {
         });
         self.require_programs(&["ssh"])?;
         let file = self.work.write_unique("hosts", &hosts.to_records()?)?;
-        let connection = words(&["--hosts", &file, "--control-path", &self.control_path(), "--keep", "2m"]);
+        let connection = [words(&["--hosts", &file]), words(sharing)].concat();
         self.start_program(&[program, connection, args].concat(), None)
     }
 

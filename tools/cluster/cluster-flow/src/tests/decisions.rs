@@ -384,3 +384,21 @@ fn unfit_machines_are_named_before_any_change() {
         with_facts(&[("w1", "machine-id 7\nflags\t\t: sse2 pni cx16"), ("w2", "machine-id 7\nfree 900000")]);
     assert_eq!(lab.up(""), "0, w1 processor, w2 disk, w2 machine-id");
 }
+
+#[test]
+fn a_firewall_is_confirmed_only_after_a_new_login() {
+    let hosts = ["lb1", "cp1", "cp2", "cp3", "w1", "w2"];
+    for (locked_out, expected) in [
+        ("", ["0", "w1 lb1 cp1 cp2 cp3 w2", ""]),
+        ("w1", ["1, w1 lockout", "", "w1"]),
+        ("cp2", ["1, cp2 lockout", "w1", "lb1 cp1 cp2 cp3 w2"]),
+    ] {
+        let lab =
+            hosts.iter().fold(Lab::running(), |lab, host| {
+                lab.respond(&format!("{host}: firewall plan"), 1, &[super::change(host, "firewall.nft")])
+                    .respond(&format!("{host}: true"), if *host == locked_out { 255 } else { 0 }, &[])
+            });
+        let summary = lab.run(&format!("{DOCUMENT}firewall: {{}}"), "cluster-up --part nodes").summary();
+        assert_eq!([summary, lab.ran("confirm apply"), lab.ran("rollback apply")], expected);
+    }
+}

@@ -185,7 +185,7 @@ impl Cluster {
             [
                 "kubeadm-join" | "kubeadm-upgrade" | "sources" | "vip-status" | "cluster-verify"
                 | "cert-expiry" | "spread-dns" | "manifest" | "addon" | "kubectl" | "systemctl"
-                | "node-replace" | "reset" | "pod-security",
+                | "node-replace" | "reset" | "pod-security" | "firewall" | "confirm" | "rollback",
                 ..,
             ]
             | ["sh", "-c", _]

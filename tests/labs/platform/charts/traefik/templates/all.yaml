@@ -28,12 +28,16 @@ spec:
   selector: {matchLabels: {app: traefik}}
   updateStrategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   template:
-    metadata: {labels: {app: traefik}}
+    metadata: {labels: {app: traefik}, annotations: {{ toJson .Values.deployment.podAnnotations }}}
     spec:
       tolerations: {{ toJson .Values.tolerations }}
       priorityClassName: "{{ .Values.priorityClassName }}"
       {{- if $file.enabled }}
-      volumes: [{name: dynamic, configMap: {name: traefik-file-provider}}]
+      volumes:
+        - {name: dynamic, configMap: {name: traefik-file-provider}}
+        {{- range .Values.volumes }}
+        - {name: {{ .name }}, secret: {secretName: {{ .name }}}}
+        {{- end }}
       {{- end }}
       containers:
         - name: traefik
@@ -43,7 +47,11 @@ spec:
             httpGet: {path: {{ .Values.deployment.readinessPath | default "/ping" }}, port: 8080}
             {{- .Values.readinessProbe | default (dict "timeoutSeconds" 5) | toYaml | nindent 12 }}
           {{- if $file.enabled }}
-          volumeMounts: [{name: dynamic, mountPath: /etc/traefik/dynamic}]
+          volumeMounts:
+            - {name: dynamic, mountPath: /etc/traefik/dynamic}
+            {{- range .Values.volumes }}
+            - {name: {{ .name }}, mountPath: {{ .mountPath }}}
+            {{- end }}
           {{- end }}
           args:
             - --entryPoints.web.address=:8000/tcp
@@ -53,6 +61,10 @@ spec:
             - --entryPoints.{{ $name }}.transport.lifeCycle.requestAcceptGraceTimeout={{ $port.transport.lifeCycle.requestAcceptGraceTimeout }}
             {{- with dig "http" "middlewares" list $port }}
             - --entryPoints.{{ $name }}.http.middlewares={{ join "," . }}
+            {{- end }}
+            {{- with dig "http" "redirections" "entryPoint" dict $port }}
+            - --entryPoints.{{ $name }}.http.redirections.entryPoint.to=:443
+            - --entryPoints.{{ $name }}.http.redirections.entryPoint.scheme={{ .scheme }}
             {{- end }}
             {{- with $port.proxyProtocol }}
             - --entryPoints.{{ $name }}.proxyProtocol.trustedIPs={{ join "," .trustedIPs }}

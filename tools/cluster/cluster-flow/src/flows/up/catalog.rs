@@ -7,6 +7,7 @@ use platform::{Addon, Failover, Listener, Login, METALLB_POOL, Platform, Role, h
 use serde_json::{Map, Value, json};
 
 use super::failover;
+use super::tls::{self, Identity};
 
 const ELASTIC_VERSION: &str = "8.19.6";
 /// The annotation with the condition for which node-step waits.
@@ -51,6 +52,7 @@ impl Renderer<'_> {
                 json!({"storageClass": {"defaultClass": true}, "helperImage": {"repository": repository, "tag": tag}})
             }
             "metallb" => self.metallb(),
+            "metrics-server" => self.metrics_server(),
             "strimzi" if self.platform.network.dns_domain != "cluster.local" => {
                 json!({"kubernetesServiceDnsDomain": self.platform.network.dns_domain})
             }
@@ -62,6 +64,11 @@ impl Renderer<'_> {
         merge(&mut values, secret_values);
         if self.addon.is_built_in && self.platform.cluster.failover == Failover::Fast {
             failover::add_values(&mut values, &self.addon.name, self.platform);
+        }
+        if let Some(tls) =
+            self.platform.tls.as_ref().filter(|_| self.addon.is_built_in && self.addon.name == "traefik")
+        {
+            Identity::read(tls, self.read_login)?.add_to_traefik(&mut values)?;
         }
         Ok(values)
     }
@@ -84,7 +91,7 @@ impl Renderer<'_> {
         let items = match self.addon.name.as_str() {
             METALLB_POOL => self.address_pool(),
             "elastic" => self.elastic()?,
-            _ => self.kafka(),
+            _ => self.with_kafka_login(self.kafka())?,
         };
         Ok(json!({"apiVersion": "v1", "kind": "List", "items": items}))
     }
@@ -183,6 +190,16 @@ impl Renderer<'_> {
         json!({"speaker": speaker})
     }
 
+    /// While it is down, discovery fails for its API, and no namespace can be deleted. So it has two replicas.
+    fn metrics_server(&self) -> Value {
+        let spread = json!({"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "ScheduleAnyway",
+            "labelSelector": {"matchLabels": {"app.kubernetes.io/name": "metrics-server"}}});
+        // Nothing renews the chart's certificate, so it lasts as long as the cluster's CA.
+        json!({"replicas": self.platform.untainted_worker_count().clamp(1, 2), "topologySpreadConstraints": [spread],
+            "podDisruptionBudget": {"enabled": true, "maxUnavailable": 1},
+            "apiService": {"insecureSkipTLSVerify": false}, "tls": {"type": "helm", "helm": {"certDurationDays": 3650}}})
+    }
+
     fn address_pool(&self) -> Vec<Value> {
         let object = |kind: &str, spec: Value| json!({"apiVersion": "metallb.io/v1beta1", "kind": kind, "metadata": {"name": "default"}, "spec": spec});
         vec![
@@ -247,6 +264,41 @@ impl Renderer<'_> {
             .collect())
     }
 
+    /// With `logins.kafka`, only the published listener remains, with TLS and SCRAM.
+    fn with_kafka_login(&self, mut objects: Vec<Value>) -> cli::Result<Vec<Value>> {
+        let Some((login, tls)) = self.platform.logins.get("kafka").zip(self.platform.tls.as_ref()) else {
+            return Ok(objects);
+        };
+        let (identity, [password, _]) = (Identity::read(tls, self.read_login)?, (self.read_login)(login)?);
+        let mut servers = self.platform.endpoints.kafka.iter().filter_map(|server| host_and_port(server));
+        if let Some((host, _)) = servers.find(|(host, _)| !identity.is_valid_for(host)) {
+            return Err(cli::Error::invalid(
+                "add-on kafka",
+                format!("{} is not valid for {host}", tls.cert_file),
+            ));
+        }
+        let spec = &mut objects[1]["spec"];
+        let mut listener = spec["kafka"]["listeners"][1].take();
+        let certificate = json!({"secretName": tls::SECRET, "certificate": "tls.crt", "key": "tls.key"});
+        merge(
+            &mut listener,
+            json!({"tls": true, "authentication": {"type": "scram-sha-512"},
+            "configuration": {"brokerCertChainAndKey": certificate}}),
+        );
+        merge(spec, json!({"kafka": {"listeners": [listener]}, "entityOperator": {"userOperator": {}}}));
+        let source = json!({"valueFrom": {"secretKeyRef": {"name": "bareplane-login", "key": "password"}}});
+        let user = json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaUser",
+            "metadata": {"name": login.user, "labels": {"strimzi.io/cluster": "main"}, "annotations": {WAIT_FOR: "condition=Ready"}},
+            "spec": {"authentication": {"type": "scram-sha-512", "password": source}}});
+        Ok([
+            vec![identity.secret(), secret("bareplane-login", &[("password", &password)])],
+            objects,
+            vec![user],
+        ]
+        .concat())
+    }
+
+    /// Returns the pool of brokers, and the cluster.
     fn kafka(&self) -> Vec<Value> {
         let replicas = self.addon.replicas();
         let mut listeners = vec![json!({"name": "plain", "port": 9092, "type": "internal", "tls": false})];

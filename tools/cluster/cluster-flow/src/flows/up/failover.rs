@@ -127,20 +127,20 @@ fn add_readiness_route(values: &mut Value) {
 }
 
 /// Traefik ignores the case of its options.
-fn has_argument(values: &Value, prefix: &str) -> bool {
+pub(super) fn has_argument(values: &Value, prefix: &str) -> bool {
     let mut arguments =
         values["additionalArguments"].as_array().into_iter().flatten().filter_map(Value::as_str);
     arguments.any(|argument| argument.to_lowercase().starts_with(&prefix.to_lowercase()))
 }
 
-fn append(values: &mut Value, pointer: &str, item: impl Into<Value>) {
+pub(super) fn append(values: &mut Value, pointer: &str, item: impl Into<Value>) {
     if let Some(Value::Array(items)) = values.pointer_mut(pointer) {
         items.push(item.into());
     }
 }
 
 /// Adds the keys that `values` lacks. Its `resources` stay whole, since a request above their limit is invalid.
-fn add_defaults(values: &mut Value, defaults: Value) {
+pub(super) fn add_defaults(values: &mut Value, defaults: Value) {
     let (Value::Object(values), Value::Object(defaults)) = (values, defaults) else { return };
     for (key, default) in defaults {
         match values.get_mut(&key) {

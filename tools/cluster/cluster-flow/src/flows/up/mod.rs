@@ -10,12 +10,15 @@ mod comparison;
 mod failover;
 mod images;
 mod kubeadm;
+mod kubelet_certificates;
 mod machines;
 mod parts;
 mod prerequisites;
 mod sections;
 mod servers;
 mod sources;
+mod tls;
+mod trial;
 
 use self::calico::Calico;
 use self::comparison::Comparison;

@@ -152,8 +152,9 @@ fn server_documents(
 
 /// Returns the document of es-setup(1).
 fn streams(platform: &Platform, settings: &platform::Logging) -> Value {
+    let sources = ["pods", "journal"].into_iter().chain(platform.shipped_audit_log().map(|_| "audit"));
     let (cluster, names) =
-        (&platform.cluster.name, ["pods", "journal"].map(|source| platform.log_stream(source)));
+        (&platform.cluster.name, sources.map(|source| platform.log_stream(source)).collect::<Vec<_>>());
     let mut stream = json!({"replicas": settings.replicas, "priority": STREAM_PRIORITY, "names": names});
     if let Some(keep) = &settings.keep {
         stream["keep"] = json!(keep);

@@ -1,10 +1,13 @@
 //! The parts of cluster-up, in their order.
 
 mod addons;
+mod approver;
 mod backup;
 mod balancers;
 mod commands;
+mod firewall;
 mod groups;
+mod hardening;
 mod hosts;
 mod init;
 mod join;
@@ -41,10 +44,12 @@ const PARTS: &Parts<Up> = &[
     &commands::InstallCommands,
     &hosts::HostsFile,
     &pod_security::PodSecurity::OfRunningCluster,
+    &approver::Approver,
     &upgrade::Upgrade,
     &repositories::Repositories,
     &packages::Packages,
     &nodes::NodePreparation,
+    &firewall::Firewall,
     &runtime::Runtime,
     &balancers::Balancers,
     &reconfigure::Reconfigure,
@@ -61,6 +66,7 @@ const PARTS: &Parts<Up> = &[
     &logging::Logging,
     &updates::Updates,
     &offsite::Offsite,
+    &hardening::Hardening,
     &recheck::Recheck,
 ];
 

@@ -7,7 +7,7 @@ use platform::Role;
 use records::{Action, Change, Severity, Status};
 
 use crate::findings::change;
-use crate::flows::up::{Up, comparison};
+use crate::flows::up::{Up, comparison, kubelet_certificates};
 use crate::hosts::Hosts;
 use crate::local::words;
 use crate::part::Part;
@@ -87,6 +87,7 @@ impl Part<Up> for Reconfigure {
         };
         let Some(mut plan) = plan.filter(is_due) else { return Ok(()) };
         plan.nodes = hosts.named(plan.nodes.names().chain(up.resumed.names()));
+        kubelet_certificates::prepare(run, &plan.changes, |run| plan.roll(run, up, hosts, &[], &[]))?;
         plan.roll(run, up, hosts, &[], &[])?;
         if plan.has_new_keys {
             plan.rotate_keys(run, up, &hosts.control_planes())?;

@@ -1,0 +1,55 @@
+//! The service that approves the requests of `cluster.kubelet_certificates`. It is there before the first of them.
+
+use platform::Role;
+
+use super::nodes::NodePreparation;
+use super::{Init, Join, Reconfigure, Upgrade};
+use crate::flows::up::{Up, sections};
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part, Parts};
+use crate::run::{Outcome, Run, Verb};
+
+const SECTION: &str = "approver";
+
+pub(super) struct Approver;
+
+impl Part<Up> for Approver {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        ""
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        run.platform().cluster.kubelet_certificates.is_some() || run.has_remains_of(SECTION)
+    }
+
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::default().on(Role::ControlPlane, &["node-agents", "kubeadm-renew"])
+    }
+
+    /// A selected worker needs the approvers of control planes that are not selected.
+    fn hosts(&self, run: &Run, up: &Up) -> Hosts {
+        let dependents: &Parts<Up> = &[&NodePreparation, &Upgrade, &Reconfigure, &Init, &Join];
+        let is_due = if run.platform().cluster.kubelet_certificates.is_some() {
+            dependents.iter().any(|part| up.selects(*part)) && !run.selected().nodes().is_empty()
+        } else {
+            // It stays for as long as a kubelet may keep its settings.
+            up.selects(&Reconfigure) && run.inventory.nodes().without(&run.selected()).is_empty()
+        };
+        run.hosts().control_planes().filter(|host| is_due && (host.is_selected || host.has_joined()))
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        sections::converge_agents(run, hosts, SECTION, Verb::Plan)
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        run.provide_commands(hosts, &["kubeadm-renew"])?;
+        sections::converge_agents(run, hosts, SECTION, Verb::Apply)
+    }
+}

@@ -1,0 +1,57 @@
+//! The end of the part `nodes`: the document's own firewall. It precedes the joins, whose peers must admit them.
+
+use super::nodes::NodePreparation;
+use crate::flows::up::Up;
+use crate::flows::up::trial::Trial;
+use crate::hosts::Hosts;
+use crate::part::Part;
+use crate::remote::Remote;
+use crate::reply::Hosted;
+use crate::run::{Outcome, Run, Verb};
+
+const STEP: &str = "firewall";
+
+pub(super) struct Firewall;
+
+impl Part<Up> for Firewall {
+    type Checked = ();
+
+    fn name(&self) -> &'static str {
+        ""
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        run.platform().firewall.is_some() || run.has_remains_of(STEP)
+    }
+
+    fn hosts(&self, run: &Run, up: &Up) -> Hosts {
+        if up.selects(&NodePreparation) { run.selected() } else { Hosts::default() }
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        if run.platform().firewall.is_some() {
+            run.step(hosts, &install_nft(Verb::Plan))?;
+        }
+        run.step(hosts, &Remote::node_step(STEP, Verb::Plan))
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+        let changes = run.query(hosts, &Remote::node_step(STEP, Verb::Plan))?.changes()?;
+        let hosts = hosts.named(changes.iter().map(Hosted::host));
+        run.step(&hosts, &install_nft(Verb::Apply))?;
+        // If the traffic fails already, this change may be its repair.
+        let may_cut_traffic = run.platform().firewall.is_some() && !hosts.joined().is_empty();
+        let needs_traffic = may_cut_traffic && run.attempt(Run::check_traffic)?.0 == Ok(true);
+        run.has_rolled |= may_cut_traffic && !needs_traffic;
+        let lockout_fix = "add the port on which sshd listens to firewall.open";
+        Trial { change: Remote::node_step(STEP, Verb::Apply), lockout_fix, needs_traffic }.apply(run, &hosts)
+    }
+}
+
+fn install_nft(verb: Verb) -> Remote {
+    Remote::node_step("programs", verb).arg("/usr/sbin/nft=nftables")
+}

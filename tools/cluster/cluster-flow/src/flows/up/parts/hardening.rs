@@ -1,0 +1,69 @@
+//! The part `hardening`: os-harden on every host. It comes last, so that it covers what the other parts install.
+
+use crate::flows::up::Up;
+use crate::flows::up::trial::Trial;
+use crate::hosts::Hosts;
+use crate::part::{Commands, Part};
+use crate::remote::Remote;
+use crate::reply::{Hosted, Outline, Reply};
+use crate::run::{Outcome, Run, Verb};
+
+const COMMANDS: &[&str] = &["os-audit", "os-harden"];
+const LOCKOUT_FIX: &str = "log in with a key, and name it in defaults.ssh.key; or add the rule, such as sshd-tries, to hardening.skip";
+
+pub(super) struct Hardening;
+
+impl Part<Up> for Hardening {
+    /// The hosts' plans.
+    type Checked = Reply;
+
+    fn name(&self) -> &'static str {
+        "hardening"
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        run.platform().hardening.is_some()
+    }
+
+    fn commands(&self, _: &Run) -> Commands {
+        Commands::of_area("base-image").on_all(COMMANDS)
+    }
+
+    fn hosts(&self, run: &Run, _: &Up) -> Hosts {
+        run.selected()
+    }
+
+    fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Reply> {
+        let plan = run.query(&hosts.filter(|_| up.comparison.is_some()), &command(Verb::Plan))?;
+        let refusals = plan.text.lines().map(Outline::parse).filter(Outline::is_failed_step);
+        for host in refusals.filter_map(|refusal| refusal.host) {
+            run.add_missing(&host, "lockout", "after hardening, no administrator could log in", LOCKOUT_FIX);
+        }
+        Ok(plan)
+    }
+
+    fn plan(&self, run: &mut Run, _: &mut Up, _: &Hosts, plan: Reply) -> Outcome {
+        run.report_unresolved(&plan.changes()?);
+        run.report_unresolved(&plan.findings()?);
+        Ok(())
+    }
+
+    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, mut plan: Reply) -> Outcome {
+        if run.report.has_changes || run.has_rolled {
+            plan = run.query(hosts, &command(Verb::Plan).hiding_messages(|_| true))?;
+        }
+        let hosts = hosts.named(plan.changes()?.iter().map(Hosted::host));
+        // A host that changes reports its own.
+        let mut findings = plan.findings()?;
+        findings.retain(|finding| hosts.names().all(|name| name != finding.host()));
+        run.report_unresolved(&findings);
+        // The run then ends with the check of the traffic.
+        run.has_rolled |= run.has_cluster() && !hosts.nodes().is_empty();
+        let change = command(Verb::Apply).tolerating_findings();
+        Trial { change, lockout_fix: LOCKOUT_FIX, needs_traffic: false }.apply(run, &hosts)
+    }
+}
+
+fn command(verb: Verb) -> Remote {
+    Remote::node_step("hardening", verb).using(COMMANDS)
+}
