@@ -33,9 +33,9 @@ KAFKA_LISTENERS="HERE:SASL_SSL:${HERE#*:} ELSEWHERE:SASL_SSL:${ELSEWHERE#*:}"
 listener() {
   echo "listener.name.$1.ssl.keystore.type=PEM"
   echo "listener.name.$1.ssl.keystore.location=$WORK/$1.pem"
-  echo "listener.name.$1.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256"
+  echo "listener.name.$1.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"
   echo "listener.name.$1.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_app=\"app-secret\";"
-  echo "listener.name.$1.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;"
+  printf 'listener.name.%s.scram-sha-%s.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;\n' "$1" 256 "$1" 512
 }
 KAFKA_OPTIONS=$(listener here && listener elsewhere)
 kafka_up "$WORK/kafka" || fail "Kafka does not come up"
@@ -121,3 +121,22 @@ proved "a wrong password is status 2, with every command"
 assert_refused 3 'may not use TLS' consume --brokers "$KAFKA" --security file:plain --timeout 5s
 assert_refused 3 'may require TLS' consume --brokers "$HERE" --timeout 5s
 proved "TLS to a plaintext listener, and plaintext to a TLS listener, are each reported as such"
+
+kafka_tool ConfigCommand --alter --entity-type users --entity-name shop --add-config 'SCRAM-SHA-512=[password=shop-secret]' >/dev/null
+login="{user: shop, password: 'env:KAFKA_PASSWORD', ca_file: $WORK/ca.crt}"
+printf '  kafka: ["%s"]\nlogins: {kafka: %s}\n' "$HERE" "$login" | cat "$ROOT/tests/fixtures/examples/platform.yaml" - >platform.yaml
+sed -i 's/^kafka:.*/kafka: {}/' pipeline.yaml
+export KAFKA_PASSWORD=shop-secret BAREPLANE_PLATFORM=platform.yaml
+expect 0 kafka-topics plan --pipeline pipeline.yaml
+expect 0 consume
+assert_records 'length == 1000'
+KAFKA_PASSWORD=wrong-secret assert_refused 2 'auth: ' consume
+assert_refused 3 'may require TLS' consume --brokers "$HERE" --timeout 5s
+proved "the platform document's brokers get its login, and those of a command line do not"
+
+expect 0 dag-render --target kubernetes --image steps:1 pipeline.yaml
+assert_stderr "needs the key KAFKA_PASSWORD" && assert_stderr "needs the key ca.crt"
+! grep -q shop-secret "$OUT" || fail "the manifest has the password"
+sed -i "s|^kafka:.*|kafka: {brokers: ['$HERE'], login: $login}|" pipeline.yaml
+BAREPLANE_PLATFORM="" expect 0 kafka-topics plan --pipeline pipeline.yaml
+proved "pods get that login by reference, and a pipeline can have its own"

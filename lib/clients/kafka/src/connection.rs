@@ -114,6 +114,13 @@ impl Connection {
         self.set(name, value)
     }
 
+    /// Sets the password for SASL.
+    #[must_use]
+    pub fn password(mut self, password: String) -> Self {
+        self.secrets.insert("sasl.password".to_owned(), password);
+        self
+    }
+
     /// Adds secret settings from `name=value` lines; `#` starts a comment.
     ///
     /// # Errors

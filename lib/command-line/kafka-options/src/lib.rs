@@ -56,6 +56,16 @@ impl BrokerArgs {
         self.timeout.map(|timeout| Instant::now() + *timeout)
     }
 
+    /// A document's login goes only to that document's brokers.
+    #[cfg(not(minimal_build))]
+    fn login(&self, document: Option<&Kafka>) -> Result<Option<pipeline::KafkaLogin>> {
+        match document {
+            _ if self.security.is_some() || !self.first.is_empty() => Ok(None),
+            Some(document) if !document.takes_platform_login() => Ok(document.login.clone()),
+            _ => self.platform.kafka_login(pipeline::KafkaLogin::new),
+        }
+    }
+
     /// Builds the connection settings from the options, falling back to the pipeline document, and gets the
     /// login's token if it has one.
     ///
@@ -71,6 +81,13 @@ impl BrokerArgs {
         let brokers = self.platform.kafka_brokers(brokers)?;
         let mut connection = Connection::new(&brokers)
             .timeout(self.timeout.map_or(REQUEST_TIMEOUT, |timeout| REQUEST_TIMEOUT.min(*timeout)));
+        if let Some(login) = self.login(document)? {
+            let context = "reading the login to Kafka";
+            for (name, value) in login.settings() {
+                connection = connection.set(name, value).context(context)?;
+            }
+            connection = connection.password(read_secret(&login.password)?);
+        }
         for (name, value) in document.iter().flat_map(|document| &document.config) {
             connection = connection.set(name, value).context(format!("reading kafka.config.{name}"))?;
         }

@@ -12,6 +12,7 @@ mod service;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::str::FromStr;
 
 use cli::{Input, Out, Result, Tool};
 use platform::Platform;
@@ -36,6 +37,15 @@ impl PlatformArgs {
     pub fn document(&self) -> Result<Option<Platform>> {
         let file = self.file.clone().or_else(path_from_environment);
         file.map(|file| Input::File(file).parse_document(platform::parse)).transpose()
+    }
+
+    /// Returns the login to the document's brokers, as `build` makes it of the user, the password and the CA's file.
+    ///
+    /// # Errors
+    /// As [`Self::document`].
+    pub fn kafka_login<S: FromStr, T>(&self, build: fn(String, S, Option<String>) -> T) -> Result<Option<T>> {
+        let login = self.document()?.and_then(|mut platform| platform.logins.remove("kafka"));
+        Ok(login.and_then(|login| Some(build(login.user?, login.password?.parse().ok()?, login.ca_file))))
     }
 
     /// Returns `own_brokers`, or if there are none, those of the document.

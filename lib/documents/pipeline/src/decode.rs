@@ -10,9 +10,9 @@ use yaml::{Field, MappingReader};
 
 use crate::expressions::{Aggregate, Partition};
 use crate::model::{
-    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind,
-    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine, TableFormat,
-    Topic, ValueFormat, Warehouse, Watch, Windows,
+    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
+    NosqlKind, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine,
+    TableFormat, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
 use crate::{clean, cron, defaults, validators, workload};
@@ -117,11 +117,23 @@ fn decode_kafka(field: &Field) -> Option<Kafka> {
             .optional("brokers", |f| validators::non_empty_list(f, validators::authority))
             .unwrap_or_default(),
         security: keys.optional("security", Field::parse),
+        login: keys.optional("login", decode_kafka_login),
         config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),
         registry: keys.optional("registry", decode_registry),
     };
     keys.finish();
+    if kafka.security.is_some() && kafka.login.is_some() {
+        field.report("use only one of login and security");
+    }
     Some(kafka)
+}
+
+fn decode_kafka_login(field: &Field) -> Option<KafkaLogin> {
+    let mut keys = field.mapping()?;
+    let (user, password) = (keys.required("user", Field::text), keys.required("password", Field::parse));
+    let ca_file = keys.optional("ca_file", Field::text);
+    keys.finish();
+    Some(KafkaLogin::new(user?, password?, ca_file))
 }
 
 fn decode_registry(field: &Field) -> Option<Registry> {

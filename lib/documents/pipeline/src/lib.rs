@@ -28,9 +28,9 @@ mod zone;
 pub use engines::{Unsupported, is_nifi_identifier};
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use model::{
-    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind,
-    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine, TableFormat,
-    Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
+    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
+    NosqlKind, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine,
+    TableFormat, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;

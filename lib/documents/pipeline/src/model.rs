@@ -75,12 +75,59 @@ pub struct Kafka {
     /// The source of the client's secret settings, as `key=value` lines; null if there are none.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub security: Option<SecretRef>,
+    /// The login with SCRAM-SHA-512 over TLS; absent for that of `security`, or of the platform document's brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<KafkaLogin>,
     /// Additional client settings, by librdkafka's property names.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
     /// The schema registry; absent if all topics hold plain JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry: Option<Registry>,
+}
+
+impl Kafka {
+    /// Whether both the brokers and the login are left to the platform document.
+    pub fn takes_platform_login(&self) -> bool {
+        self.brokers.is_empty() && !self.has_login()
+    }
+
+    /// Whether the document has a login, in either form.
+    pub fn has_login(&self) -> bool {
+        self.security.is_some() || self.login.is_some()
+    }
+}
+
+/// A login to Kafka with SCRAM-SHA-512 over TLS.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct KafkaLogin {
+    /// The user name.
+    pub user: String,
+    /// The source of the password.
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub password: SecretRef,
+    /// The file of the brokers' CA certificates; absent for the system's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<String>,
+}
+
+impl KafkaLogin {
+    /// Creates a login.
+    pub fn new(user: String, password: SecretRef, ca_file: Option<String>) -> Self {
+        Self { user, password, ca_file }
+    }
+
+    /// Returns its settings but the password, by librdkafka's names.
+    pub fn settings(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let settings = [
+            ("security.protocol", "SASL_SSL"),
+            ("sasl.mechanism", "SCRAM-SHA-512"),
+            ("sasl.username", &self.user),
+        ];
+        settings.into_iter().chain(self.ca_file.as_deref().map(|path| ("ssl.ca.location", path)))
+    }
 }
 
 /// A Confluent-compatible schema registry.

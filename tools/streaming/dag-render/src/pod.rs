@@ -38,6 +38,9 @@ impl Site {
     /// Rewrites the document for pods, and names the Secrets that they need.
     pub(crate) fn new(pipeline: &mut Pipeline, image: &str, args: &Args) -> cli::Result<Self> {
         if let Some(kafka) = &mut pipeline.kafka {
+            if kafka.takes_platform_login() {
+                kafka.login = args.platform.kafka_login(pipeline::KafkaLogin::new)?;
+            }
             kafka.brokers = args.platform.kafka_brokers(&kafka.brokers)?;
         }
         if pipeline.nifi_sources().next().is_some() && pipeline.nifi.url.is_none() {

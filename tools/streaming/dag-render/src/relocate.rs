@@ -47,6 +47,10 @@ impl References {
         references.sinks(&mut pipeline.sinks);
         if let Some(kafka) = &mut pipeline.kafka {
             references.secret(&mut kafka.security);
+            if let Some(login) = &mut kafka.login {
+                references.secret(Some(&mut login.password));
+                login.ca_file.iter_mut().for_each(|path| references.secret_file(path));
+            }
             for (_, path) in
                 kafka.config.iter_mut().filter(|(name, _)| name.rsplit('.').next() == Some("location"))
             {
@@ -154,8 +158,8 @@ impl References {
         }
     }
 
-    fn secret(&mut self, secret: &mut Option<SecretRef>) {
-        match secret {
+    fn secret<'a>(&mut self, secret: impl Into<Option<&'a mut SecretRef>>) {
+        match secret.into() {
             Some(SecretRef::Env(name)) => drop(self.variables.insert(name.clone())),
             Some(SecretRef::File(path)) => self.secret_file(path),
             None => {}

@@ -184,14 +184,14 @@ pub(crate) fn parameters(
             ));
         }
     }
-    if let Some(Kafka { brokers, security, .. }) = &pipeline.kafka {
+    if let Some(kafka @ Kafka { brokers, .. }) = &pipeline.kafka {
         parameters.push(parameter(
             "kafka.brokers".into(),
             Some(brokers.join(",")),
             false,
             "Kafka: the brokers".into(),
         ));
-        if security.is_some() {
+        if kafka.has_login() {
             parameters.extend(KAFKA_SECURITY_SETTINGS.map(|name| {
                 parameter(format!("kafka.{name}"), None, name == "sasl.password", format!("Kafka: {name}"))
             }));

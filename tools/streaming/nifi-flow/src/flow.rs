@@ -66,8 +66,11 @@ pub(crate) fn render(
     if !kafka.config.is_empty() {
         cli::warn("kafka.config is for librdkafka, and not applied; set those of the Java client in NiFi");
     }
+    if let Some(path) = kafka.login.as_ref().and_then(|login| login.ca_file.as_ref()) {
+        cli::warn(format!("NiFi does not get {path}; its Java must trust the brokers' CA"));
+    }
     let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
-    let services = add_shared_services(&mut flow, kafka.security.is_some());
+    let services = add_shared_services(&mut flow, kafka.has_login());
     let mut pools_by_database = BTreeMap::new();
     let mut errors = Vec::new();
     for (index, source) in (0..).zip(&sources) {

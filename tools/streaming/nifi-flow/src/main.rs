@@ -307,6 +307,9 @@ impl RenderArgs {
     fn read_pipeline(&self) -> cli::Result<Pipeline> {
         let mut document = self.pipeline.parse_document(pipeline::parse)?;
         if let Some(kafka) = &mut document.kafka {
+            if kafka.takes_platform_login() {
+                kafka.login = self.platform.kafka_login(pipeline::KafkaLogin::new)?;
+            }
             kafka.brokers = self.platform.kafka_brokers(&kafka.brokers)?;
         }
         Ok(document)

@@ -178,6 +178,13 @@ fn local_values(
         values_by_name
             .extend(connection::parse_kafka_security(&cli::read_secret(secret)?).map_err(to_error)?);
     }
+    let login = pipeline.kafka.as_ref().and_then(|kafka| kafka.login.as_ref());
+    if let Some(login) = login.filter(|_| is_needed("kafka.security.protocol")) {
+        let settings =
+            login.settings().filter(|(name, _)| connection::KAFKA_SECURITY_SETTINGS.contains(name));
+        values_by_name.extend(settings.map(|(name, value)| (format!("kafka.{name}"), value.to_owned())));
+        values_by_name.insert("kafka.sasl.password".into(), cli::read_secret(&login.password)?);
+    }
     Ok(values_by_name)
 }
 

@@ -220,6 +220,9 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut document = args.pipeline.parse_document(pipeline::parse)?;
     if let Some(kafka) = &mut document.kafka {
+        if kafka.takes_platform_login() {
+            kafka.login = args.platform.kafka_login(pipeline::KafkaLogin::new)?;
+        }
         kafka.brokers = args.platform.kafka_brokers(&kafka.brokers)?;
     }
     for pipeline::Warning { path, message: reason, hint, steps } in document.warnings() {

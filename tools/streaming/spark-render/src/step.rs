@@ -15,7 +15,7 @@ pub(crate) struct Step {
     /// The step as the document defines it.
     pub(crate) windows: Windows,
     pub(crate) key_names: Vec<String>,
-    /// The source of the Kafka client's security settings, if there are any.
+    /// The source of the Kafka client's security settings or of its password, if there are any.
     pub(crate) security: Option<pipeline::SecretRef>,
     /// The job's configuration, rendered as its `STEP` variable.
     pub(crate) config: Value,
@@ -56,7 +56,10 @@ impl Step {
             name: format!("{}.{}", document.name, windows.name),
             windows: windows.clone(),
             key_names: keys.into_iter().map(|(name, _)| name).collect(),
-            security: document.kafka.as_ref().and_then(|kafka| kafka.security.clone()),
+            security: document
+                .kafka
+                .as_ref()
+                .and_then(|kafka| kafka.security.clone().or_else(|| Some(kafka.login.clone()?.password))),
             config,
         })
     }
@@ -160,6 +163,14 @@ fn job_config(
         "security": kafka.and_then(|kafka| kafka.security.as_ref()).map(ToString::to_string),
         "config": kafka.map(|kafka| &kafka.config),
     });
+    if let Some(login) = kafka.and_then(|kafka| kafka.login.as_ref()) {
+        config["password"] = login.password.to_string().into();
+        for (name, value) in login.settings() {
+            if config["config"][name].is_null() {
+                config["config"][name] = value.into();
+            }
+        }
+    }
     // `days` is added only if it is set, so that other jobs render byte for byte as before.
     if let (Some(calendar_days), Some(config)) = (calendar_days, config.as_object_mut()) {
         config.insert("days".to_owned(), calendar_days);

@@ -567,6 +567,8 @@ def kafka_options(brokers):
         name, found, value = line.partition("=")
         if found and not line.lstrip().startswith("#"):
             config[name.strip()] = value.strip()
+    if "password" in STEP:
+        config["sasl.password"] = secret(STEP["password"]).lstrip("\ufeff").rstrip("\r\n")
     options = {"kafka.bootstrap.servers": brokers}
     user, password = config.pop("sasl.username", None), config.pop("sasl.password", None)
     mechanism = config.pop("sasl.mechanism", None) or config.pop("sasl.mechanisms", None)
