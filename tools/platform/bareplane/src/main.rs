@@ -57,7 +57,7 @@
 //!   at most two days old.
 //! - `nodes`: the checks of cluster-verify(1), with components and kubelets, but not traffic, which starts pods.
 //!   Instead each node connects to the DNS pods, unless `cluster.skip_checks` has traffic.
-//! - `certificates`: the checks of cert-expiry(1) on every node; the timer of their renewal works.
+//! - `certificates`: the checks of cert-expiry(1) on every node; their renewal works; the certificate of `tls` lasts 21 more days.
 //! - `hardware`: the poller's last readings are at most five minutes old, and within their limits. Without
 //!   `monitoring`, the BMCs are read directly if the document has their login.
 //! - `monitoring`: the agents run, and Zabbix has accepted each host's checks in the last five minutes. It

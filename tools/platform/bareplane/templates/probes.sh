@@ -38,7 +38,7 @@ show() {
 
 units() {
   show Id,ActiveState,Result,LoadState haproxy keepalived zabbix-agent bareplane-{backup,checks,hardware,heartbeat,renewal}.timer \
-    bareplane-{backup,logs-journal,logs-pods,logs-metadata,renewal}.service
+    bareplane-{approver,backup,logs-audit,logs-journal,logs-pods,logs-metadata,renewal}.service
 }
 
 # The units of pipelines, as dag-render names them.
@@ -135,6 +135,7 @@ main() {
   probe shippers shippers
   probe steps steps
   probe operation operation
+  [ ! -e /etc/bareplane/firewall.nft ] || probe firewall nft list chain inet bareplane_host input
   [ "$2" = worker ] || probe components with_rates components components --host "$1" --timeout "${CONNECT_SECONDS}s"
   [ ${#LOG_SERVERS[@]} = 0 ] || probe log-servers urls $AGENTS/shipper-ca.crt "${LOG_SERVERS[@]}"
   if [[ ,$2, == *,lb,* ]]; then
@@ -150,6 +151,7 @@ main() {
     probe objects with_rates kubelets run --checks workloads,kubelets --timeout "$CHECK_TIMEOUT"
     [ ${#URLS[@]} = 0 ] || probe urls urls $AGENTS/urls-ca.crt "${URLS[@]}"
     [ "$MODE" != status ] || probe redundancy with_document cluster-verify run --checks redundancy --timeout "$CHECK_TIMEOUT"
+    [ ${#TLS_ENDPOINTS[@]} = 0 ] || probe tls cert-expiry scan --warn 21d --crit 7d --timeout "$CHECK_TIMEOUT" "${TLS_ENDPOINTS[@]}"
     probe workloads workloads
     probe applications applications
   fi

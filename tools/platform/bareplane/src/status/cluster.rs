@@ -57,6 +57,7 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     let total = survey.platform.hosts.len();
     let reached = total - report.findings.len();
     causes::judge_disks(survey, &mut report);
+    super::hardening::judge_firewalls(survey, &mut report);
     operation::judge(survey, &mut report);
     report.with_summary(format!("{reached} of {total} reached"))
 }
@@ -221,6 +222,10 @@ pub(super) fn certificates(survey: &Survey) -> Report {
     let mut remaining = Vec::new();
     for (host, probe) in survey.results(survey.nodes(), "certificates", &mut report) {
         let units = survey.probes.get(host, "units");
+        let is_control_plane = survey.platform.control_planes().any(|other| other.name == host);
+        if survey.platform.cluster.kubelet_certificates.is_some() && is_control_plane && units.has_result() {
+            survey.require_units(host, units, &["bareplane-approver.service"], &mut report);
+        }
         if survey.platform.cluster.certificate_renewal.is_some()
             && units.has_result()
             && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
@@ -251,6 +256,7 @@ pub(super) fn certificates(survey: &Survey) -> Report {
             ),
         });
     }
+    super::hardening::judge_tls(survey, &mut report);
     let first = match remaining.iter().min() {
         None => return report,
         Some(seconds @ 1..) => {

@@ -1,35 +1,66 @@
-//! Notes the protections that a document leaves off.
+//! Judges the platform's protections, and notes those that a document leaves off.
 
+use platform::KubeletCertificates;
 use records::{Finding, Severity, Status};
 
-use super::Survey;
 use super::report::Report;
+use super::{Scope, Survey};
 
-/// Returns one note for all of them. A flag that does the job of a key counts too.
+/// Reports the hosts whose firewall is installed, but not loaded.
+pub(super) fn judge_firewalls(survey: &Survey, report: &mut Report) {
+    for host in survey.platform.hosts.iter().map(|host| &host.name).filter(|host| survey.covers(host)) {
+        let probe = survey.probes.get(host, "firewall");
+        if probe.status.is_some() && !probe.lines.iter().any(|line| line.contains("policy drop")) {
+            let next = survey.args.remote.flow_line("cluster-up --part nodes");
+            report.add(Status::Fail, "firewall", host, "its firewall is not in effect", &next);
+        }
+    }
+}
+
+/// Judges the certificate that clients get, which may be older than the document's file.
+pub(super) fn judge_tls(survey: &Survey, report: &mut Report) {
+    let probes = survey.observations("tls");
+    let next = survey.args.remote.flow_line("cluster-up --part addons");
+    let findings = probes.iter().flat_map(|(_, probe)| probe.records::<Finding>("finding"));
+    let problems =
+        findings.filter(|finding| finding.check != "unreachable" && finding.status != Status::Pass);
+    if let Some(finding) = problems.max_by_key(|finding| finding.status == Status::Fail) {
+        let (target, fix) =
+            ("the applications' certificate".into(), Some("replace the files that tls names".into()));
+        report.adopt(vec![Finding { target, fix, ..finding }], |_| next.clone());
+    } else if survey.scope == Scope::Everything
+        && survey.platform.tls.is_some()
+        && !probes.iter().any(|(_, probe)| probe.has_result())
+    {
+        report.add(Status::Warn, "tls-not-checked", "tls", "no worker has presented the certificate", &next);
+    }
+}
+
+/// Returns one note for all protections that are off. A flag that does the job of a key counts too.
 pub(super) fn note(survey: &Survey) -> Option<Finding> {
-    let cluster = &survey.platform.cluster;
-    let (keys, effects): (Vec<_>, Vec<_>) = [
-        (cluster.encryption.is_some(), "encryption-provider-config", "encryption: {}", "encrypt Secrets"),
-        (cluster.audit.is_some(), "audit-policy-file", "audit: {}", "keep an audit log"),
-        (
-            cluster.pod_security.is_some(),
-            "admission-control-config-file",
-            "pod_security: baseline",
-            "refuse privileged pods",
-        ),
+    let (platform, cluster) = (survey.platform, &survey.platform.cluster);
+    let has_flag = |name| cluster.api_server.flags.contains_key(name);
+    let lacks_addon = |name| platform.built_in_addon(name).is_none();
+    let verifies_kubelets = cluster.kubelet_certificates == Some(KubeletCertificates::Verified);
+    let keys: Vec<_> = [
+        ("cluster.encryption", cluster.encryption.is_some() || has_flag("encryption-provider-config")),
+        ("cluster.audit", cluster.audit.is_some() || has_flag("audit-policy-file")),
+        ("cluster.pod_security", cluster.pod_security.is_some() || has_flag("admission-control-config-file")),
+        ("cluster.kubelet_certificates", verifies_kubelets || has_flag("kubelet-certificate-authority")),
+        ("firewall", platform.firewall.is_some()),
+        ("hardening", platform.hardening.is_some()),
+        ("tls", platform.tls.is_some() || lacks_addon("traefik")),
+        ("logins.kafka", platform.logins.contains_key("kafka") || lacks_addon("kafka")),
+        ("logging.audit", platform.logging.as_ref().is_none_or(|logging| logging.audit)),
     ]
     .into_iter()
-    .filter(|(is_set, flag, ..)| !is_set && !cluster.api_server.flags.contains_key(*flag))
-    .map(|(.., key, effect)| (key, effect))
-    .unzip();
+    .filter_map(|(key, is_covered)| (!is_covered).then_some(key))
+    .collect();
     if keys.is_empty() {
         return None;
     }
-    let why = format!(
-        "the document does not {}; its section cluster lacks {}",
-        effects.join(", or "),
-        keys.join(", ")
-    );
+    let why =
+        format!("the document leaves these protections of bareplane-platform(5) off: {}", keys.join(", "));
     let mut report = Report::new("hardening");
     let next = survey.args.remote.flow_line("cluster-up --plan");
     report.add(Status::Warn, "not-hardened", &cluster.name, why, &next).severity = Severity::Info;

@@ -228,11 +228,12 @@ fn script(args: &StatusArgs, platform: &Platform, mode: Mode, check_timeout: Dur
         variables.iter().map(|(name, value)| format!("{name}={}\n", shell_word(value))).collect();
     let vips: Vec<_> = platform.network.vips.iter().map(ToString::to_string).collect();
     Ok(format!(
-        "#!/bin/bash\n{variables}VIPS=({})\nOBSERVERS=({})\nURLS=({})\nLOG_SERVERS=({})\n{SCRIPT}",
+        "#!/bin/bash\n{variables}VIPS=({})\nOBSERVERS=({})\nURLS=({})\nLOG_SERVERS=({})\nTLS_ENDPOINTS=({})\n{SCRIPT}",
         shell_line(&vips),
         shell_line(&observers),
         shell_line(platform.monitoring.as_ref().map_or(&[][..], |monitoring| &monitoring.urls)),
-        shell_line(log_servers)
+        shell_line(log_servers),
+        shell_line(&platform.tls_endpoints())
     ))
 }
 

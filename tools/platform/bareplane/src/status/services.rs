@@ -183,22 +183,17 @@ pub(super) fn logs(survey: &Survey) -> Report {
     }
     let mut troubled = BTreeSet::new();
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
-        let is_node = survey
-            .platform
-            .host(host)
-            .is_some_and(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
-        let all_units = [
-            "bareplane-logs-journal.service",
-            "bareplane-heartbeat.timer",
-            "bareplane-logs-pods.service",
-            "bareplane-logs-metadata.service",
-        ];
-        if !survey.require_units(
-            host,
-            units,
-            &all_units[..if is_node && survey.platform.shipper_image().is_none() { 4 } else { 2 }],
-            &mut report,
-        ) {
+        let has_role = |role| survey.platform.host(host).is_some_and(|host| host.has_role(role));
+        let mut wanted = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
+        if (has_role(Role::ControlPlane) || has_role(Role::Worker))
+            && survey.platform.shipper_image().is_none()
+        {
+            wanted.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
+        }
+        if has_role(Role::ControlPlane) && survey.platform.shipped_audit_log().is_some() {
+            wanted.push("bareplane-logs-audit.service");
+        }
+        if !survey.require_units(host, units, &wanted, &mut report) {
             troubled.insert(host);
         } else if let Some(age) = survey.age(host, "batch") {
             let is_server_down = survey.probes.get(host, "log-servers").status == Some(1);
@@ -320,7 +315,10 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
 }
 
 fn shipper_log(survey: &Survey, host: &str) -> String {
-    let units = survey.ssh(host, "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -n 20");
+    let units = survey.ssh(
+        host,
+        "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -u bareplane-logs-audit -n 20",
+    );
     let pods =
         kubectl(survey, "-n logging logs -l app.kubernetes.io/name=node-logs -c pods --prefix --tail 5");
     if survey.platform.shipper_image().is_some() { format!("{units}; {pods}") } else { units }
