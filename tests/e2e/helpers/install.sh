@@ -107,7 +107,10 @@ cp "$ROOT"/tests/fixtures/examples/{scan-policy.yaml,scan.ndjson} .
 install -D "$WORK/ca.crt" "$WORK/certificates/ca.crt"
 container=$(buildah from --quiet --cert-dir "$WORK/certificates" --authfile "$WORK/config.json" "docker://$REGISTRY/bareplane:1")
 in_image() { buildah run --volume "$PWD:/project" --workingdir /project "$container" sh -ec "$1"; }
-template_job() { sed -n "/^#   $1:/,/script:/s/.*script: \[\(.*\)\]/\1/p" "$ROOT/scripts/ci/bareplane.gitlab-ci.yml"; }
+template_job() {
+  sed -n "/^#   $1:/,/script:/s/.*script: //p" "$ROOT/scripts/ci/bareplane.gitlab-ci.yml" |
+    python3 -c 'import sys, yaml; print(*yaml.safe_load(sys.stdin), sep=" && ")'
+}
 stages() { python3 -c 'import sys, yaml; print(*(stage["run"] for stage in yaml.safe_load(sys.stdin)["stages"] if stage["name"] in sys.argv), sep="\n")' "$@" <"$ROOT/tests/fixtures/examples/ci.yaml"; }
 expect 0 in_image "$(template_job gate) && $(stages test) && git --version && buildah --version && image-pipeline --version && chart-push --version"
 expect 1 in_image "$(template_job scan)"
