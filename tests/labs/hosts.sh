@@ -205,6 +205,8 @@ host_run() {
   [ ! -d "$PACKAGE_MIRROR" ] || binds+=(--bind-ro="$PACKAGE_MIRROR:/opt/mirror")
   echo $$ >"$dir/supervisor"
   trap 'rm -f "$dir/supervisor"' EXIT
+  # It must be no child of the supervisor, whose only child host_pid takes for systemd-nspawn.
+  [ ! -d /sys/fs/cgroup/freezer ] || (thaw_at_shutdown "$name" &)
   host_cgroups "$name"
   # systemd-nspawn exits with 133 when the container reboots.
   while [ "$status" = 133 ]; do
@@ -217,6 +219,16 @@ host_run() {
       --kill-signal=SIGRTMIN+3 --resolv-conf=off --timezone=off --bind="$STATE/disks/$name/containerd:/var/lib/containerd" \
       --bind-ro="$KUBERNETES:/opt/kubernetes" --bind-ro="$BAREPLANE_BIN:/opt/bareplane" "${binds[@]}" --boot || status=$?
     ip netns del "$LAB-$name" 2>/dev/null || true
+  done
+}
+
+# Under cgroup v1, a runc that is killed at a shutdown can leave its container frozen. A machine would reboot anyway,
+# but a container's init waits for it for ever.
+thaw_at_shutdown() {
+  local pid state
+  while sleep 5 && kill -0 $$ 2>/dev/null; do
+    { pid=$(host_pid "$1") && [ ! -e "/proc/$pid/exe" ]; } || continue
+    find "/sys/fs/cgroup/freezer/$LAB/$1" -name freezer.state | while read -r state; do echo THAWED >"$state"; done || true
   done
 }
 
