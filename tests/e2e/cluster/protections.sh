@@ -43,14 +43,14 @@ set_section 'hardening: {skip: [sshd-tries]}'
 set_section 'firewall: {open: [{port: 2379/tcp}]}' # for the observer of the quorum
 expect 0 observed up apply nodes,hardening
 assert_no_failed_request
-! connects w1 9100 && ! connects cp1 2380 || fail "a port is open"
+{ ! connects w1 9100 && ! connects cp1 2380; } || fail "a port is open"
 hosts exec lb1 sshd -T | grep -x 'passwordauthentication no' || fail "sshd accepts passwords"
 proved "the firewall and the hardening fail no request: $(observation_text)"
 
 add_cluster_setting 'kubelet_certificates: verified'
 sed -i "s|node_port: 30080|&, allow: [10.99.0.0/16]|" platform.yaml
 expect 0 up apply nodes,reconfigure,hardening --allow-downtime
-! connects w1 30080 && is_application_balanced || fail "the node port of a limited listener is not limited to the balancers"
+{ ! connects w1 30080 && is_application_balanced; } || fail "the node port of a limited listener is not limited to the balancers"
 has_flag cp1 kube-apiserver --kubelet-certificate-authority=/etc/kubernetes/pki/ca.crt || fail "the API server does not verify"
 kubelet_responds() { kubectl get --raw "/api/v1/nodes/$1/proxy/healthz"; }
 for name in cp1 w1 w2; do expect 0 kubelet_responds $name; done
