@@ -50,7 +50,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     let (before, after) = (read_file(RULES), firewall.as_ref().map(HostFirewall::script).unwrap_or_default());
     let listing = step.read(&LIST).ok();
     if step.is_apply() {
-        // Somebody may have stopped the previous rules because they locked the operator out.
+        // A rollback does not reload rules that an administrator has unloaded, perhaps after a lockout.
         rollback::arm(
             step,
             args,
