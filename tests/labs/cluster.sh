@@ -81,9 +81,13 @@ stop_etcd_member() {
   { wait_for 90 is_etcd_stopped "$1" && wait_for 60 is_api_unready "$(host_address "$1")"; } || die 3 "etcd on $1 did not stop"
 }
 
+# An API server has a connection to etcd for each resource, and is ready before all of them have reconnected.
+has_reconnected() { kubectl --server "https://$(host_address "$1"):6443" --request-timeout 2s get configmaps,secrets,nodes,pods,leases; }
+
 start_etcd_member() {
   hosts exec "$1" mv /root/etcd.yaml /etc/kubernetes/manifests/etcd.yaml
-  { wait_for 90 is_etcd_healthy "$1" && wait_for 120 cluster_settled; } || die 3 "etcd on $1 did not return"
+  { wait_for 90 is_etcd_healthy "$1" && wait_for 120 cluster_settled && wait_for 60 has_reconnected "$1"; } ||
+    die 3 "etcd on $1 did not return"
 }
 
 # cut_pod_network HOST [MATCH]: drops the pods' packets that reach the host, plain or in VXLAN, or those that match.
@@ -129,7 +133,7 @@ observed() {
     <"$WORK/observed.fifo" >"$WORK/quorum.json") &
   watcher=$!
   wait_for 60 has_observer_begun "$drill" || true
-  [ -e "$WORK/observing" ] || die 3 "the clients did not start: $(cat "$WORK/observed.log")"
+  [ -e "$WORK/observing" ] || { say "the clients did not start: $(cat "$WORK/observed.log")" && exec 7>&- && return 125; }
   "$@" 7>&- || status=$?
   exec 7>&-
   wait_child 120 "$drill" || true
