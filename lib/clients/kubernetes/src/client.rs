@@ -1,4 +1,4 @@
-//! Requests to the API server: reads, writes, pagination, and retries after throttling.
+//! Requests to the API server: reads, writes, pagination, and retries.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -23,10 +23,11 @@ const MAX_STATUS_BYTES: u64 = 256 << 10;
 const PAGE_SIZE: usize = 500;
 /// Ends a list that never finishes. Far above what any cluster needs.
 const MAX_PAGES: usize = 1000;
-/// The number of attempts for a request that the server throttles.
+/// The number of attempts for a throttled request, or a read whose connection is lost.
 const MAX_ATTEMPTS: u32 = 4;
 /// A request is not retried if the server's `Retry-After` is longer than this.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A client for one API server. It reuses connections between calls.
 #[derive(Clone, Debug)]
@@ -81,7 +82,7 @@ impl Client {
         Self { http: self.http.with_stop(stop), ..self.clone() }
     }
 
-    /// Returns a client that reports a throttled request instead of retrying it.
+    /// Returns a client that reports a throttled request or a lost connection instead of retrying.
     #[must_use]
     pub fn without_retries(self) -> Self {
         Self { max_attempts: 1, ..self }
@@ -97,13 +98,21 @@ impl Client {
         &self.server
     }
 
-    /// Gets one object.
+    /// Gets one object. Like client-go, it retries if the connection is lost, as when an API server restarts.
     ///
     /// # Errors
     /// Fails if the object does not exist, or the server returns an error or does not respond by the
     /// deadline.
     pub fn get<T: DeserializeOwned>(&self, path: &str, deadline: Instant) -> Result<T> {
-        Ok(self.send(&self.request("GET", path), deadline, true)?.json(MAX_BODY_BYTES)?)
+        let mut retry =
+            Retry::new(RECONNECT_DELAY, MAX_RETRY_AFTER).max_attempts(self.max_attempts).deadline(deadline);
+        loop {
+            let response = self.send(&self.request("GET", path), deadline, true);
+            match response.and_then(|response| Ok(response.json(MAX_BODY_BYTES)?)) {
+                Err(Error::Http(http_client::Error::Connection { .. })) if retry.wait(None).is_ok() => {}
+                result => return result,
+            }
+        }
     }
 
     /// Gets a page of metrics in the Prometheus text format.

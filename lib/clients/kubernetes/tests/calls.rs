@@ -18,6 +18,9 @@ fn deadline() -> Instant {
 /// The requests that the mock server received: method and path, and the body.
 type Requests = Receiver<(String, Value)>;
 
+/// Instead of a response, the mock server closes the connection.
+const CLOSED: (u16, &str, Value) = (0, "", Value::Null);
+
 /// Starts a mock server that sends these responses (status, headers, body) in order, and returns a client for
 /// it.
 fn mock_server(responses: Vec<(u16, &'static str, Value)>) -> (Client, Requests) {
@@ -28,6 +31,9 @@ fn mock_server(responses: Vec<(u16, &'static str, Value)>) -> (Client, Requests)
         for (status, headers, body) in responses {
             let (mut connection, _) = listener.accept().unwrap();
             let _ = sender.send(read_request(&connection));
+            if status == CLOSED.0 {
+                continue;
+            }
             let body = body.to_string();
             let length = body.len();
             write!(
@@ -96,6 +102,14 @@ fn retries_a_throttled_request_after_retry_after() {
     let (client, _) = mock_server(vec![throttled_response()]);
     let error = client.version(Instant::now() + Duration::from_millis(500)).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("throttled", FaultKind::Unavailable));
+}
+
+#[test]
+fn retries_a_read_but_no_write_after_a_lost_connection() {
+    let client = || mock_server(vec![CLOSED, (200, "", json!({"gitVersion": "v1.36.3"}))]).0;
+    assert_eq!(client().version(deadline()).unwrap().git_version, "v1.36.3");
+    assert!(client().without_retries().version(deadline()).is_err());
+    assert!(client().create("/api/v1/namespaces", &json!({}), deadline()).is_err());
 }
 
 #[test]
