@@ -87,7 +87,7 @@ pub use resumable_file::ResumableFile;
 pub use secret::read_secret;
 pub use state::{StateArgs, quarantine_state};
 pub use steps::StepReporter;
-pub use suggestion::{mistyped, option_hint};
+pub use suggestion::{alternatives, mistyped, option_hint};
 pub use table::{terminal_columns, wrap_text};
 pub use values::Address as HostPort;
 pub use watch::{RunContext, WatchArgs};

@@ -110,7 +110,7 @@ fn wrap_command(line: &str) -> String {
     text + "\n"
 }
 
-fn choices(arg: &Arg) -> String {
+pub(crate) fn choices(arg: &Arg) -> String {
     let values = arg.get_possible_values();
     let names: Vec<_> =
         values.iter().filter(|value| !value.is_hide_set()).map(PossibleValue::get_name).collect();

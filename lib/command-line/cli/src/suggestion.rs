@@ -9,7 +9,7 @@ use clap::{Arg, Command};
 use crate::operands::find_option;
 
 /// Options of other tools, and ours that do the same. The first that the command has is suggested.
-const OPTION_SYNONYMS: [(&str, &str); 22] = [
+const OPTION_SYNONYMS: [(&str, &str); 27] = [
     ("--host --hostname --node --node-name", "--host --node"),
     (
         "--host --hosts --server --address --addr --endpoint --uri --dsn --zabbix-server -z",
@@ -35,10 +35,15 @@ const OPTION_SYNONYMS: [(&str, &str); 22] = [
     ("--critical", "--crit"),
     ("--debug", "--verbose"),
     ("-n", "--namespace"),
+    ("--last --start --after", "--since"),
+    ("--key --primary-key", "--pk --key"),
+    ("--path --bucket --location", "--lake"),
+    ("--passwd --pass", "--password"),
+    ("--max-time --deadline --connect-timeout", "--timeout"),
 ];
 
 /// A command, options of its peers that it has no equivalent of, and the way to the same result.
-const OTHER_WAYS: [(&str, &str, &str); 4] = [
+const OTHER_WAYS: [(&str, &str, &str); 6] = [
     (
         "img-scan",
         "--severity --fail-on --exit-code --ignore-unfixed --only-fixed",
@@ -46,11 +51,17 @@ const OTHER_WAYS: [(&str, &str, &str); 4] = [
     ),
     (
         "scan-gate",
-        "--severity --fail-on --ignore-unfixed",
+        "--severity --fail-on --exit-code --ignore-unfixed",
         "write it into the policy; scan-gate(1) lists the keys",
     ),
     ("img-build", "--tag -t --push --destination", "name the image with --output"),
     ("kafka-relay", "--topic -t", "name the topic with --from or --to"),
+    ("db-extract", "--query --sql --where", "create a view for the query, and name it with --table"),
+    (
+        "record-clean",
+        "--drop --keep --rename --mask --cast --require",
+        "write it as a rule: --rule 'drop: [phone]'",
+    ),
 ];
 
 /// Options of kubeadm and of Kafka's tools, and the keys of our documents that take their place.
@@ -133,6 +144,10 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         (_, verbs) if !verbs.is_empty() => return Some(format!("only these subcommands take it: {verbs}")),
         _ => {}
     }
+    let in_verb = |name| verbs(command).find_map(|verb| Some((verb, find_option(verb, name)?)));
+    if let Some((verb, arg)) = synonyms(&OPTION_SYNONYMS, option).find_map(in_verb) {
+        return Some(format!("start with `{}`, and {}", verb.get_name(), describe(arg)));
+    }
     if let Some((_, key)) = DOCUMENT_KEYS.iter().find(|(theirs, _)| is_listed(theirs, option)) {
         return Some(format!("set {key}"));
     }
@@ -150,12 +165,32 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         .get_positionals()
         .filter(|arg| !arg.is_last_set())
         .last()
-        .filter(|_| is_listed("--file --filename --config -f", option))
+        .filter(|_| is_listed("--file --filename --config --inventory -f -i", option))
     {
         return Some(format!("give {} without an option", crate::man::value_name(operand)));
     }
+    let has_choice = |arg: &&Arg| arg.get_possible_values().iter().any(|value| value.matches(word, true));
+    if let Some(name) = command.get_opts().find(has_choice).and_then(Arg::get_long) {
+        return Some(format!("it is a value of --{name}"));
+    }
     let name = mistyped(option.strip_prefix("--")?, command.get_arguments().filter_map(Arg::get_long))?;
     Some(format!("did you mean --{name}?"))
+}
+
+/// Lists what may stand in the place of an unknown option: the subcommands, or else the command's own options.
+pub fn alternatives(command: &Command) -> Option<String> {
+    let options: Vec<_> = command
+        .get_arguments()
+        .filter(|arg| !arg.is_hide_set() && arg.get_help_heading().is_none())
+        .filter_map(Arg::get_long)
+        .filter(|name| !is_listed("help version", name))
+        .map(|name| format!("--{name}"))
+        .collect();
+    match list(verbs(command)) {
+        verbs if command.is_subcommand_required_set() => Some(format!("start with one of these: {verbs}")),
+        _ if options.is_empty() => None,
+        _ => Some(format!("its own options are {}", options.join(" "))),
+    }
 }
 
 /// Returns a hint for a word that stands where `command` expects a subcommand.
@@ -215,6 +250,14 @@ mod tests {
         assert_eq!(verb_hint(&tool(), "diff"), "did you mean `plan`?");
         assert_eq!(hint("", "--create").unwrap(), "use the subcommand `apply`");
         assert!(hint("plan", "--pod-network-cidr").unwrap().contains("network.pod_cidr"));
+    }
+
+    #[test]
+    fn an_unknown_option_may_be_a_choice_or_get_the_alternatives() {
+        let command = Command::new("t").arg(Arg::new("mode").long("mode").value_parser(["cdc"]).num_args(1));
+        assert_eq!(option_hint(&command, &command, "--cdc").unwrap(), "it is a value of --mode");
+        assert_eq!(alternatives(&command).unwrap(), "its own options are --mode");
+        assert_eq!(hint("", "--group-by").unwrap(), "start with `plan`, and use --key");
     }
 
     #[test]

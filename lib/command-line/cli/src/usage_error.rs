@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
 
 use crate::operands::Invocation;
-use crate::suggestion::{option_hint, verb_hint};
+use crate::suggestion::{alternatives, option_hint, verb_hint};
 use crate::{Error, header, short_help};
 
 /// Converts clap's multi-paragraph error into a one-line error with a hint. `source` has the command's examples.
@@ -26,8 +26,9 @@ pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], er
     let example = || {
         let name = [&[command.get_name().to_owned()], &invocation.subcommands[..]].concat().join(" ");
         let call = short_help::first_example(&header::examples(source), &name)?;
-        (error.kind() == ErrorKind::UnknownArgument)
-            .then(|| format!("`{name} -h` lists the options; for example: {call}"))
+        let choices =
+            alternatives(invocation.command).unwrap_or_else(|| format!("`{name} -h` lists the options"));
+        (error.kind() == ErrorKind::UnknownArgument).then(|| format!("{choices}; for example: {call}"))
     };
     let hint = typography_hint
         .or(tip)
@@ -54,8 +55,8 @@ fn specific_hint(root: &Command, command: &Command, error: &clap::Error) -> Opti
                 return Some(format!("add {}: {}", crate::man::value_name(operand), operand.get_help()?));
             };
             let name = option.split(' ').next()?;
-            let help = command.get_arguments().find(|arg| arg.get_long() == Some(name))?.get_help()?;
-            Some(format!("--{name}: {help}"))
+            let arg = command.get_arguments().find(|arg| arg.get_long() == Some(name))?;
+            Some(format!("--{name}: {}{}", arg.get_help()?, short_help::choices(arg)))
         }
         _ => None,
     }

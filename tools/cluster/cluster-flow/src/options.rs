@@ -73,7 +73,10 @@ impl Options {
         let matches = command.try_get_matches_from_mut(words).map_err(|error| {
             let unknown =
                 error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
-            let hint = unknown.and_then(|option| cli::option_hint(&command, &command, &option.to_string()));
+            let hint = unknown.and_then(|option| {
+                cli::option_hint(&command, &command, &option.to_string())
+                    .or_else(|| cli::alternatives(&command))
+            });
             hint.into_iter().fold(invalid(error), Error::hint)
         })?;
         // An unset shell variable must not select all hosts or parts.
@@ -103,7 +106,10 @@ impl Options {
             ([file], _) => file.into(),
             ([], Some(file)) => file.into(),
             ([], None) => return Err(usage_error(flow, format!("{flow} takes a platform document"))),
-            ([_, extra, ..], _) => return Err(usage_error(flow, format!("one argument too many: {extra}"))),
+            ([_, extra, ..], _) => {
+                return Err(usage_error(flow, format!("one argument too many: {extra}"))
+                    .hint("give the document last, after `plan` or `apply`; hosts are chosen by an option"));
+            }
         };
         Ok(())
     }
