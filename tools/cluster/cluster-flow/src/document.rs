@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Input};
-use platform::Platform;
+use platform::{Addon, Failover, Platform};
+use serde_json::Map;
 
 pub(crate) struct Document {
     /// The user's file. The run does not read it again.
@@ -24,7 +25,7 @@ impl Document {
         let has_values =
             platform.addons.iter().any(|addon| !addon.values.is_empty() || !addon.secret_values.is_empty());
         let host_text = if has_values {
-            serde_json::to_string(&platform.without_addons()).invalid("printing the document")?
+            serde_json::to_string(&for_hosts(&platform)).invalid("printing the document")?
         } else {
             text.clone()
         };
@@ -37,4 +38,13 @@ impl Document {
     pub(crate) fn resolve(&self, path: &str) -> String {
         self.directory.join(path).display().to_string()
     }
+}
+
+/// Returns the document without the add-ons' values. With fast failover the balancers check Traefik by HTTP, so they
+/// must know of it.
+fn for_hosts(platform: &Platform) -> Platform {
+    let traefik = platform.built_in_addon("traefik").filter(|_| platform.cluster.failover == Failover::Fast);
+    let without_values =
+        |addon: &Addon| Addon { values: Map::new(), secret_values: Map::new(), ..addon.clone() };
+    Platform { addons: traefik.map(without_values).into_iter().collect(), ..platform.without_addons() }
 }

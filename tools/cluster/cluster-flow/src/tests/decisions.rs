@@ -313,6 +313,19 @@ fn the_hosts_document_lacks_only_the_addons() {
 }
 
 #[test]
+fn with_fast_failover_the_hosts_know_of_traefik_but_not_its_values() {
+    let lab = Lab::bare();
+    let mut platform =
+        platform::parse(&format!("{DOCUMENT}addons: [{{name: traefik, values: {{token: hunter2}}}}]"))
+            .unwrap();
+    platform.cluster.failover = platform::Failover::Fast;
+    std::fs::write(lab.path("site.yaml"), serde_json::to_string(&platform).unwrap()).unwrap();
+    let text = Document::read(lab.path("site.yaml").as_ref()).unwrap().host_text;
+    assert!(!text.contains("hunter2"));
+    assert!(platform::parse(&text).unwrap().built_in_addon("traefik").is_some());
+}
+
+#[test]
 fn the_verification_omits_hosts_outside_the_run() {
     for (host, expected) in [(Some("w2"), "0"), (Some("w1"), "1, w1 nodes"), (None, "1")] {
         let record = host.map(|host| finding(host, "cluster-verify", "nodes", "high"));
