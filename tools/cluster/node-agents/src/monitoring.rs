@@ -6,7 +6,9 @@ use platform::{Host, Platform};
 
 use crate::section::{Section, Setting};
 use crate::sources::{BMC_CA, BMC_LIMITS, BMC_SECRET, OWN_BMC_PREFIX, PSK, URLS_CA, own_bmc_paths};
-use crate::unit_file::{HEADER, environment, exec_start, minutely_timer, service, wanted_at_boot};
+use crate::unit_file::{
+    HEADER, environment, exec_start, minutely_timer, service, staggered_timer, wanted_at_boot,
+};
 
 pub(crate) const AGENT_CONFIG: &str = "/etc/bareplane/agents/zabbix_agentd.conf";
 pub(crate) const AGENT_DROP_IN: &str = "/etc/systemd/system/zabbix-agent.service.d/50-bareplane.conf";
@@ -78,7 +80,8 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     ];
     let settings = oneshot(setting) + &exec_start(&monitor, true);
     section.add(CHECKS_SERVICE, service("Send the platform's checks to Zabbix", &settings));
-    section.add(CHECKS_TIMER, minutely_timer("Run the platform's checks every minute"));
+    let index = platform.hosts.iter().take_while(|other| other.name != host.name).count();
+    section.add(CHECKS_TIMER, staggered_timer("Run the platform's checks every minute", index));
     section.add_document(DOCUMENT, platform)?;
     let mut units = vec!["zabbix-agent.service", "bareplane-checks.timer"];
     if platform.bmc_poller().is_some_and(|poller| poller.name == host.name) {

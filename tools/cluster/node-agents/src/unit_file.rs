@@ -18,6 +18,17 @@ pub(crate) fn minutely_timer(description: &str) -> String {
     )
 }
 
+/// Returns a timer that fires every minute, at a second that is far from those of the hosts beside `host_index`. Work
+/// that hits all API servers at once could fail all their health checks together.
+pub(crate) fn staggered_timer(description: &str, host_index: usize) -> String {
+    // 23 and 60 have no common divisor, so sixty hosts get sixty seconds.
+    let second = (40 + 23 * host_index) % 60;
+    format!(
+        "{HEADER}[Unit]\nDescription={description}\n\n[Timer]\nOnCalendar=*:*:{second:02} UTC\n\
+         # For a clock that is set back.\nOnUnitActiveSec=90s\nAccuracySec=1s\n"
+    )
+}
+
 /// Returns a drop-in for multi-user.target that starts these units at boot.
 pub(crate) fn wanted_at_boot(units: &[&str]) -> String {
     format!("{HEADER}[Unit]\nWants={}\n", units.join(" "))
