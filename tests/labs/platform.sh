@@ -25,7 +25,7 @@ need_platform() {
     need_go_oracle addons github.com/rancher/local-path-provisioner go.universe.tf/metallb/{controller,speaker}
 }
 
-saved_stage() { echo "$CACHE/cluster-lab/platform${CALICO:+-calico}-$1"; }
+saved_stage() { echo "$CACHE/cluster-lab/platform${CALICO:+-calico}${DEFAULT_VERSIONS:+-default}-$1"; }
 platform_inputs() {
   (cd "$ROOT" && find tests/labs scripts tests/fixtures/examples/basket docs/whole-platform.md -type f ! -name '*.pyc' -exec cksum {} + &&
     cd "$BAREPLANE_BIN" && cksum "${PLATFORM_COMMANDS[@]}") | sort
@@ -84,11 +84,20 @@ has_restarted() {
     length > 0 and all(.ready and (.state.running.startedAt | fromdate >= $since))'
 }
 
+# Under cgroup v1, each thread of a host weighs half as much as all its pods, so a burst of checks would starve etcd or
+# Traefik. A kubelet resets the weight whenever it starts.
+keep_pod_weights() {
+  local file
+  while sleep 2; do
+    for file in /sys/fs/cgroup/cpu/"$LAB"/cp?/kubepods.slice/cpu.shares; do echo 20480 >"$file" || true; done
+    for file in /sys/fs/cgroup/cpu/"$LAB"/w?/kubepods.slice/cpu.shares; do echo 6144 >"$file" || true; done
+  done 2>/dev/null
+}
+
 resume_platform() {
   local name
   eventually 600 has_restarted
-  # Under cgroup v1, each thread of a host weighs half as much as all its pods, so a burst of checks would starve etcd.
-  for name in /sys/fs/cgroup/cpu/"$LAB"/cp?/kubepods.slice/cpu.shares; do [ ! -e "$name" ] || echo 20480 >"$name"; done
+  site_job keep_pod_weights
   [ -z "${WITHOUT_OBSERVERS:-}" ] || return 0
   expect 0 cluster-up apply --part monitoring,logging platform.yaml
   # The shippers have missed what was deleted while the power was off.
