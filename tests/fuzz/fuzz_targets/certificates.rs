@@ -1,5 +1,5 @@
-//! Fuzzes the parsers of certificates, kubeconfigs and public keys, and the checks on each parsed
-//! certificate.
+//! Fuzzes the parsers of certificates, their requests, kubeconfigs and public keys, and the checks on each
+//! parsed certificate.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
@@ -15,4 +15,5 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         certificate.is_signed_by(&certificates[0]);
     }
     let _ = x509::public_key(bytes);
+    let _ = x509::ServerRequest::from_pem(bytes);
 });
