@@ -87,6 +87,10 @@ mv "$NODE"/sys/fs/cgroup/{cgroup.controllers,memory}
 assert_refused cgroup
 echo '{"data": {"kubelet": "{cgroupDriver: systemd, failCgroupV1: false}"}}' >"$NODE/api/_api_v1_namespaces_kube-system_configmaps_kubelet-config"
 expect 0 upgrade apply
+node control-plane 1.34.3
+mv "$NODE"/sys/fs/cgroup/{cgroup.controllers,memory}
+echo 'KUBELET_EXTRA_ARGS=--fail-cgroupv1=false' >"$NODE/etc/default/kubelet"
+expect 0 upgrade apply
 proved "a flag that kubeadm does not remove is refused, and so is cgroup v1 unless the kubelet accepts it"
 
 node control-plane 1.34.3

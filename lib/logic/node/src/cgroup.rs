@@ -23,6 +23,10 @@ pub(crate) fn check(machine: &Machine, requirements: &Requirements, report: &mut
         Some(2) => {
             report.pass("cgroup", "cgroup version 2").current("v2");
         }
+        Some(_) if rejects_v1 && is_v1_allowed(machine, requirements) => {
+            let message = "cgroup version 1 is deprecated, and the kubelet is configured to accept it";
+            report.warn("cgroup", message).current("v1").want("v2").fix(fix).reference(DOCS_URL);
+        }
         Some(_) if rejects_v1 => {
             let message = format!("kubelet {major}.{minor} does not support cgroup version 1");
             report.fail("cgroup", message).current("v1").want("v2").fix(fix).reference(DOCS_URL);
@@ -48,6 +52,16 @@ pub(crate) fn check(machine: &Machine, requirements: &Requirements, report: &mut
     } else {
         report.pass("cgroup-driver", "systemd manages cgroups: use the systemd driver");
     }
+}
+
+/// Returns whether the kubelet's flag in the document, or else its configuration file, turns `failCgroupV1` off.
+fn is_v1_allowed(machine: &Machine, requirements: &Requirements) -> bool {
+    let settings = requirements.platform.node_settings(requirements.host);
+    if let Some(value) = settings.kubelet_flags.get("fail-cgroupv1") {
+        return value == "false";
+    }
+    let config = machine.read_text("/var/lib/kubelet/config.yaml").ok().flatten().unwrap_or_default();
+    config.lines().any(|line| line.trim_end() == "failCgroupV1: false")
 }
 
 /// Returns the cgroup version. For a tree, returns the version that its system would boot with.

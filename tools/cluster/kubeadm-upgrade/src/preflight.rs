@@ -18,8 +18,29 @@ use crate::work::{Phase, REMOVES_PAUSE_FLAG, Work};
 use crate::{kubeadm_run, programs, refusal, warning};
 
 /// Flags of the kubelet, and the first minor version that does not start with them.
-const REMOVED_KUBELET_FLAGS: [(&str, u64); 3] =
-    [("--cloud-config", 34), ("--register-schedulable", 34), (PAUSE_FLAG, 35)];
+const REMOVED_KUBELET_FLAGS: [(&str, u64); 21] = [
+    ("--cloud-config", 34),
+    ("--register-schedulable", 34),
+    (PAUSE_FLAG, 35),
+    ("--application-metrics-count-limit", 37),
+    ("--boot-id-file", 37),
+    ("--container-hints", 37),
+    ("--containerd", 37),
+    ("--containerd-namespace", 37),
+    ("--enable-load-reader", 37),
+    ("--event-storage-age-limit", 37),
+    ("--event-storage-event-limit", 37),
+    ("--global-housekeeping-interval", 37),
+    ("--log-cadvisor-usage", 37),
+    ("--machine-id-file", 37),
+    ("--storage-driver-buffer-duration", 37),
+    ("--storage-driver-db", 37),
+    ("--storage-driver-host", 37),
+    ("--storage-driver-password", 37),
+    ("--storage-driver-secure", 37),
+    ("--storage-driver-table", 37),
+    ("--storage-driver-user", 37),
+];
 const REJECTS_CGROUP_V1: u64 = 35;
 
 /// Returns the findings for a node on which `work` is due. An upgrade that has begun is not checked again: its
@@ -88,10 +109,14 @@ fn kubelet_flag_files(node: &Installation) -> Vec<(String, String)> {
     paths.iter().map(|path| (path.clone(), node.text(path))).collect()
 }
 
+fn uncommented_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.trim_start().starts_with(['#', ';']))
+}
+
 fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, text) in files {
-        let lines = text.lines().filter(|line| !line.trim_start().starts_with(['#', ';']));
+        let lines = uncommented_lines(text);
         let words: Vec<_> = lines.flat_map(|line| line.split([' ', '\t', '=', '"', '\''])).collect();
         for (flag, removed_in) in REMOVED_KUBELET_FLAGS {
             let is_removed_by_kubeadm =
@@ -143,7 +168,10 @@ fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<F
         yaml::parse(&node.text("/var/lib/kubelet/config.yaml")).map(|config| config.value.to_json());
     let is_allowed = [cluster_kubelet_config, &own_config.unwrap_or_default()]
         .iter()
-        .any(|config| config["failCgroupV1"] == false);
+        .any(|config| config["failCgroupV1"] == false)
+        || kubelet_flag_files(node)
+            .iter()
+            .any(|(_, text)| uncommented_lines(text).any(|line| line.contains("--fail-cgroupv1=false")));
     (is_v1 && !is_allowed && minor(&node.target.kubernetes) >= REJECTS_CGROUP_V1).then(|| {
         let fix = "boot with systemd.unified_cgroup_hierarchy=1; or roll out `failCgroupV1: false` first, and give kubeadm --ignore-preflight-errors=SystemVerification";
         let why = "the kubelet of 1.35 and later does not start on cgroup v1";

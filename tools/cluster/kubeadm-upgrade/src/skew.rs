@@ -158,7 +158,7 @@ fn check_etcd(cluster: &Cluster, kubernetes: &Version) -> Option<Finding> {
     let (node, oldest) = cluster.etcd_members.iter().min_by_key(|(_, version)| *version)?;
     let fix = |version: &str| {
         format!(
-            "upgrade etcd to {version} first: with a later patch of the running Kubernetes, or with etcd.local.imageTag in --extra"
+            "upgrade etcd to {version} first: with a later patch of the running Kubernetes, or with etcd.local.imageTag in --extra, which you then take out again in a run of its own"
         )
     };
     let has_peers = cluster.etcd_members.len() > 1;

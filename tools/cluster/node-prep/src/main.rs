@@ -49,7 +49,8 @@
 //!   only checked. A node that has joined is never renamed
 //! - selinux: `SELinux` and `AppArmor` are only checked; `--selinux permissive`
 //!   or `defaults.selinux: permissive` changes the mode
-//! - cgroup: version 2, which the kubelet requires from 1.35 on; only checked
+//! - cgroup: version 2, which the kubelet requires from 1.35 on, unless its flag `fail-cgroupv1` is false; only
+//!   checked
 //! - time: a time synchronization service; systemd-timesyncd is enabled if
 //!   installed
 //! - packages: programs that the kubelet needs, and upgrades; only if named with

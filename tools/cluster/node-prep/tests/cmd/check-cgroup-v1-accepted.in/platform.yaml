@@ -1,0 +1,13 @@
+version: 1
+cluster:
+  name: lab
+  kubernetes: "1.36.3"
+  kubelet: {flags: {fail-cgroupv1: false}}
+  cni: {calico: v3.31.7, encap: vxlan}
+network:
+  node_cidrs: [10.77.0.0/24]
+  pod_cidr: 10.244.0.0/16
+  service_cidr: 10.96.0.0/16
+hosts:
+  - {name: cp1, roles: [control-plane, etcd], ip: 10.77.0.21}
+  - {name: w1, roles: [worker], ip: 10.77.0.31}
