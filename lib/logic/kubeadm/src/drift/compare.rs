@@ -88,6 +88,11 @@ impl NodeChecker<'_> {
                 (Source::Membership, Some(actual)) => membership_differences(desired, section, actual),
                 (_, Some(actual)) => {
                     let mut differences = setting_differences(source, section, actual, desired, baseline);
+                    // An etcd whose tag is no longer pinned keeps it until the next upgrade, and is not downgraded.
+                    differences.retain(|difference| {
+                        (source, difference.name.as_str()) != (Source::Etcd, "image tag")
+                            || section.explicit.contains_key("image tag")
+                    });
                     if access.is_live() {
                         desired.drop_kubeadm_defaults(node, source, &mut differences);
                     }
