@@ -47,3 +47,15 @@ assert_privileged_pod_refused() {
     assert_stderr 'violates PodSecurity "baseline'
   done
 }
+
+# From 1.35, kubeadm and the kubelet refuse a machine with cgroup v1 unless they are told otherwise.
+accept_cgroup_v1() {
+  [ -e /sys/fs/cgroup/cgroup.controllers ] ||
+    edit_document '.cluster.kubelet.flags."fail-cgroupv1" = false | .cluster.kubeadm.args = ["--ignore-preflight-errors=SystemVerification"]'
+}
+
+# assert_nodes_run KUBERNETES CONTAINERD
+assert_nodes_run() {
+  expect 0 kubectl get nodes -o json
+  assert_records "all(.[0].items[].status.nodeInfo; .kubeletVersion == \"v$1\" and .containerRuntimeVersion == \"containerd://$2\")"
+}

@@ -150,10 +150,12 @@ build_go_oracle() (
   # shellcheck disable=SC2030,SC2031 # a subshell of its own
   export GOCACHE=$ORACLES_CACHE/build GOMODCACHE=$ORACLES_CACHE/$1.mod GOTOOLCHAIN=local GOFLAGS=-mod=readonly CGO_ENABLED=0
   mkdir -p "$ORACLES"
+  rm -rf "${ORACLES:?}/$1"
   [ $# = 2 ] || mkdir -p "$ORACLES/$1"
   cd "$ROOT/tests/oracles/$1" || exit 1
   say "building $1, once, into $ORACLES"
-  nice "$GO" build -p 2 -trimpath -tags "${TAGS:-}" -ldflags "-s -w ${LINK:-}" -o "$ORACLES/$1" "${@:2}" >&2 || {
+  # Fewer garbage collections and no debug info make the compiler faster.
+  GOGC=400 nice "$GO" build -p 2 -trimpath -gcflags all=-dwarf=false -tags "${TAGS:-}" -ldflags "-s -w ${LINK:-}" -o "$ORACLES/$1" "${@:2}" >&2 || {
     say "$1 could not be built"
     exit 1
   }
@@ -165,10 +167,12 @@ remove_go_build_cache() { rm -rf "$ORACLES_CACHE/build"; }
 
 # Builds containerd 2, because Debian's newest (2.1) does not support the current configuration format. The version is
 # set at link time, since the program must report it.
+CONTAINERD2=$ORACLES/containerd
+containerd2_version() { sed -n 's|.*github.com/containerd/containerd/v2 v\([0-9.]*\).*|\1|p' "$ROOT/tests/oracles/containerd/go.mod"; }
 need_containerd2() {
   local package=github.com/containerd/containerd/v2
-  LINK="-X $package/version.Version=$(sed -n "s|^require $package ||p" "$ROOT/tests/oracles/containerd/go.mod")" \
-    TAGS=no_btrfs,no_devmapper,no_zfs need_go_oracle containerd $package/cmd/containerd
+  LINK="-X $package/version.Version=v$(containerd2_version)" TAGS=no_btrfs,no_devmapper,no_zfs \
+    need_go_oracle containerd $package/cmd/{containerd,containerd-shim-runc-v2,ctr}
 }
 
 # sudo for test trees. Its files are unpacked into SUDO_FILES, and not installed on this machine.

@@ -5,10 +5,13 @@
 #   need_node_images TREE  builds the images that a node would pull into $IMAGES, a store for the containerd of this root tree
 #   need_package_mirror    builds a signed apt mirror of the Kubernetes packages in $PACKAGE_MIRROR
 #
-# Images and packages exist for two minor versions, so that a cluster can be upgraded.
+# Images and packages exist for two minor versions, so that a cluster can be upgraded. With DEFAULT_VERSIONS=yes they
+# are the version that `bareplane init` writes and the next one, and the mirror also has containerd 2. conda-forge lacks
+# these, so they are built from their Go modules.
 
 KUBERNETES_VERSION=1.34.3
 PREVIOUS_KUBERNETES_VERSION=1.33.4
+[ -z "${DEFAULT_VERSIONS:-}" ] || PREVIOUS_KUBERNETES_VERSION=1.36.3 KUBERNETES_VERSION=1.37.2
 NODE_VERSIONS=("$PREVIOUS_KUBERNETES_VERSION" "$KUBERNETES_VERSION")
 KUBERNETES=$ORACLES_CACHE/kubernetes-server=$KUBERNETES_VERSION
 IMAGES=$ORACLES_CACHE/node-images-$PREVIOUS_KUBERNETES_VERSION-$KUBERNETES_VERSION
@@ -18,8 +21,26 @@ PACKAGE_MIRROR=$ORACLES_CACHE/packages-$PREVIOUS_KUBERNETES_VERSION-$KUBERNETES_
 kubernetes_prefix() { echo "$ORACLES_CACHE/kubernetes-server=$1"; }
 
 # need_kubernetes_version VARIABLE VERSION
-need_kubernetes_version() { need_forge "$1" {kubernetes-server,kubernetes-node,kubernetes-client}="$2" cni-plugins=1.3.0; }
+need_kubernetes_version() {
+  if [ -d "$ROOT/tests/oracles/kubernetes-$2" ]; then
+    declare -g "$1=$(kubernetes_prefix "$2")"
+    [ -e "${!1}/complete" ] || build_kubernetes "$2" "${!1}"
+  else
+    need_forge "$1" {kubernetes-server,kubernetes-node,kubernetes-client}="$2" cni-plugins=1.3.0
+  fi
+}
 need_kubernetes() { need_kubernetes_version KUBERNETES $KUBERNETES_VERSION; }
+
+# build_kubernetes VERSION PREFIX: the version is set at link time, since kubeadm's checks depend on it.
+build_kubernetes() {
+  local package flags=""
+  for package in k8s.io/{component-base,client-go/pkg}/version; do
+    flags+=" -X $package.gitVersion=v$1 -X $package.gitMajor=1 -X $package.gitMinor=$(cut -d. -f2 <<<"$1")"
+  done
+  LINK=$flags need_go_oracle "kubernetes-$1" k8s.io/kubernetes/cmd/kube{adm,ctl,let,-apiserver,-controller-manager,-scheduler,-proxy} &&
+    need_forge CNI_PLUGINS cni-plugins=1.3.0 && rm -rf "$2" && mkdir -p "$2/lib" &&
+    cp -al "$ORACLES/kubernetes-$1" "$2/bin" && cp -al "$CNI_PLUGINS/lib/cni" "$2/lib" && touch "$2/complete"
+}
 
 # need_cluster_hosts: prepares what hosts-lab needs for a cluster: its programs, its root tree, the node images and the
 # package mirror.
@@ -37,6 +58,7 @@ need_node_images() {
   need cc=build-essential jq=jq busybox=busybox-static && need_kubernetes && need_kubernetes_version PREVIOUS_KUBERNETES $PREVIOUS_KUBERNETES_VERSION &&
     need_go_oracle etcd go.etcd.io/etcd/server/v3 && need_go_oracle etcdutl go.etcd.io/etcd/{etcdctl,etcdutl}/v3 &&
     need_go_oracle etcd35 go.etcd.io/etcd/{etcdctl,server}/v3 && need_forge COREDNS coredns=1.8.4 || return 1
+  [ -z "${DEFAULT_VERSIONS:-}" ] || need_go_oracle etcd37 go.etcd.io/etcd/server/v3 || return 1
   say "making the images of Kubernetes, once, in $IMAGES"
   rm -rf "$IMAGES"
   mkdir -p "$IMAGES/containerd" "$work/archive"
@@ -54,6 +76,7 @@ node_layers() {
   mkdir -p "$2"/layers/base/{tmp,usr/{lib,lib64,sbin,bin}} "$2"/layers/etcd-3.{5,6}/usr/bin && base_layer "$1" "$2/layers/base" &&
     cp "$ORACLES/etcd35/etcdctl" "$2/layers/etcd-3.5/usr/bin" && cp "$ORACLES/etcd35/server" "$2/layers/etcd-3.5/usr/bin/etcd" &&
     cp "$ORACLES"/{etcd,etcdutl/etcd{ctl,utl}} "$2/layers/etcd-3.6/usr/bin" || return 1
+  [ -z "${DEFAULT_VERSIONS:-}" ] || install -D "$ORACLES/etcd37" "$2/layers/etcd-3.7/usr/bin/etcd" || return 1
   for version in "${NODE_VERSIONS[@]}"; do
     for name in kube-{apiserver,controller-manager,scheduler,proxy}; do
       install -Dt "$2/layers/$name-v$version/usr/bin" "$(kubernetes_prefix "$version")/bin/$name" || return 1
@@ -112,6 +135,7 @@ node_store() {
 need_package_mirror() {
   [ ! -e "$PACKAGE_MIRROR/complete" ] || return 0
   need gpg=gpg gpg-agent=gpg-agent dpkg-scanpackages=dpkg-dev apt-ftparchive=apt-utils || return 1
+  [ -z "${DEFAULT_VERSIONS:-}" ] || need_containerd2 || return 1
   rm -rf "$PACKAGE_MIRROR"
   { quietly build_package_mirror && chmod -R a+rX "$PACKAGE_MIRROR" && touch "$PACKAGE_MIRROR/complete"; } || {
     say "the mirror of the Kubernetes packages could not be made"
@@ -134,5 +158,21 @@ build_package_mirror() (
     dpkg-scanpackages . >Packages && apt-ftparchive release . >"$work/Release" &&
       gpg --batch --clearsign --output InRelease "$work/Release" || exit 1
   done
+  [ -z "${DEFAULT_VERSIONS:-}" ] || mirror_containerd "$work/containerd" || exit 1
   gpg --batch --armor --export lab >"$PACKAGE_MIRROR/key.asc"
 )
+
+# mirror_containerd DIR: adds a repository with Docker's layout. Unlike Docker's package, this one has Debian's unit and
+# keeps Debian's runc.
+mirror_containerd() {
+  local suite=dists/bookworm unit=lib/systemd/system/containerd.service
+  install -Dt "$1/usr/bin" "$CONTAINERD2"/* && install -Dm 0644 "$(root_tree)/$unit" "$1/$unit" &&
+    printf '#!/bin/sh\nsystemctl unmask containerd && systemctl enable containerd && systemctl restart containerd\n' |
+    install -D /dev/stdin "$1/DEBIAN/postinst" &&
+    printf '%s\n' 'Package: containerd.io' "Version: $(containerd2_version)-1~debian.12~bookworm" 'Architecture: amd64' 'Depends: runc' \
+      {Conflicts,Provides,Replaces}': containerd' 'Maintainer: lab <lab@lab.example>' 'Description: containerd of the lab' >"$1/DEBIAN/control" &&
+    mkdir -p "$PACKAGE_MIRROR"/linux/debian/{pool,$suite/stable/binary-amd64} && cd "$PACKAGE_MIRROR/linux/debian" &&
+    dpkg-deb -Znone --build --root-owner-group "$1" pool && dpkg-scanpackages pool >$suite/stable/binary-amd64/Packages &&
+    apt-ftparchive -o APT::FTPArchive::Release::Suite=bookworm -o APT::FTPArchive::Release::Components=stable release $suite >"$1/Release" &&
+    gpg --batch --clearsign --output $suite/InRelease "$1/Release"
+}

@@ -23,6 +23,6 @@ for sample in Path(sys.argv[1]).read_text().split("\n=== ")[1:]:
     path.write_text(re.sub(r"@(\w+)", lambda match: f'plugins."io.containerd.{PLUGINS[match[1]]}"', text) + "\n")
 END
 
-expect 0 "$ROOT/tests/bench/cluster-containerd" --containerd containerd --containerd "$ORACLES/containerd" "$WORK/samples"
+expect 0 "$ROOT/tests/bench/cluster-containerd" --containerd containerd --containerd "$CONTAINERD2/containerd" "$WORK/samples"
 [ "$(grep -c '(100 %)' "$OUT")" = 2 ] || fail "runtime-config and containerd disagree: $(cat "$OUT")"
 proved "$(find "$WORK/samples" -name config.toml | wc -l) configurations get the verdict of the real containerd, before and after apply"

@@ -49,7 +49,7 @@ assert_pull() {
 }
 
 mirrors="'*': ['http://cache.example']"
-for program in "$(command -v containerd)" "$ORACLES/containerd"; do
+for program in "$(command -v containerd)" "$CONTAINERD2/containerd"; do
   rm -rf tree run && mkdir -p tree/etc/containerd run
   # What `containerd config default` of 2.2 has.
   printf 'version = 2\n[plugins."io.containerd.grpc.v1.cri"]\n%s\n%s\n' 'containerd.snapshotter = "native"' \

@@ -22,8 +22,13 @@ edit_document '.cluster.registry_mirrors."*" = ["https://mirror.lan"] | .package
   .cluster.registries."mirror.lan" = {user: "nodes", password: "env:PULL_PASSWORD", ca_file: "/etc/bareplane/ca.crt"} |
   .addons += [{name: "metallb", values: {addresses: ["10.77.0.200-10.77.0.220"]}}] | .addons[].repo = "https://charts.lan"' --arg key "$PACKAGE_MIRROR/key.asc"
 # The edits for hosts that share a kernel and a disk, and for the versions that the tests can install.
-edit_document 'del(.cluster.runtime) | .cluster += {$kubernetes, kubeadm: {extra: [$labs + ("/kube-proxy", "/etcd") + "-lab.yaml"]}} | .defaults.commands = "/opt/bareplane"' \
-  --arg kubernetes "$PREVIOUS_KUBERNETES_VERSION" --arg labs "$ROOT/tests/labs"
+edit_document '.cluster.kubeadm.extra = [$labs + ("/kube-proxy", "/etcd") + "-lab.yaml"] | .defaults.commands = "/opt/bareplane"' --arg labs "$ROOT/tests/labs"
+if [ -n "${DEFAULT_VERSIONS:-}" ]; then
+  edit_document '.packages.docker = .packages.kubernetes'
+  accept_cgroup_v1
+else
+  edit_document 'del(.cluster.runtime) | .cluster += {$kubernetes}' --arg kubernetes "$PREVIOUS_KUBERNETES_VERSION"
+fi
 if is_supplied CALICO "Calico as the pod network"; then
   edit_document '.cluster.cni = {$calico, $manifest, encap: "vxlan"}' --arg calico "$CALICO_VERSION" --arg manifest "$CALICO/calico.yaml"
 else
@@ -42,6 +47,7 @@ assert_no_secret_or_gap() {
 }
 expect 0 guide 2
 assert_no_secret_or_gap
+[ -z "${DEFAULT_VERSIONS:-}" ] || assert_nodes_run "$PREVIOUS_KUBERNETES_VERSION" "$(containerd2_version)"
 expect 0 kubectl get nodes,daemonsets -n kube-system -o json
 assert_records '.[0].items | (map(select(.kind == "Node").metadata.creationTimestamp) | select(length == 5) | max) <=
   (.[].metadata | select(.name | IN("pod-network", "calico-node")).creationTimestamp)'
@@ -49,6 +55,7 @@ expect 0 kubectl get pods -n kube-system -l k8s-app=kube-dns -o json
 assert_records '[.[0].items[].spec.nodeName] | unique | length == 2'
 expect 0 kubectl get pods -A -l 'app in (traefik, speaker)' -o json
 assert_records '[.[0].items[].status.qosClass] | unique == ["Burstable"]'
+hosts exec lb1 grep -q 'meth OPTIONS' /etc/haproxy/haproxy.cfg || fail "the balancers do not check Traefik by HTTP"
 proved "one run builds the cluster from a mirror with a login; the nodes joined before there was a pod network"
 
 assert_privileged_pod_refused --namespace ingress

@@ -1,8 +1,11 @@
 //go:build tools
 
-// Package oracles pins the containerd that tests ask what it makes of a
-// configuration. A module of its own: what it needs does not go with
-// Kubernetes's. Built by tests/oracles/oracles.sh outside the checkout.
+// Package oracles pins containerd 2, which checks configurations and runs the
+// pods of the hosts' lab. Its dependencies conflict with those of Kubernetes.
 package oracles
 
-import _ "github.com/containerd/containerd/v2/cmd/containerd"
+import (
+	_ "github.com/containerd/containerd/v2/cmd/containerd"
+	_ "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2"
+	_ "github.com/containerd/containerd/v2/cmd/ctr"
+)
