@@ -28,7 +28,6 @@ const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
     ["100.64.0.0/16", "100.65.0.0/16"],
 ];
 const MAX_PARALLEL_LOGINS: usize = 50;
-const TESTED_VERSIONS: &str = "Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not 1.36.3";
 const SUDO_VARIABLE: &str = "BAREPLANE_SUDO_PASSWORD";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -179,7 +178,6 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         cli::info(format!("wrote {path}; {review} it, then run: {next_command} {path}"));
         if args.document == Document::Platform {
             cli::info(format!("to apply that plan: cluster-up {path}"));
-            cli::info(TESTED_VERSIONS);
         }
     }
     Ok(Answer::Yes)
@@ -374,7 +372,6 @@ fn render_platform(
         .replace("@node_cidrs@", &networks.join(", "))
         .replace("@cluster_networks@", &cluster_networks)
         .replace("@balancing@\n", balancing.as_deref().unwrap_or(site_balancer))
-        .replace("@tested@", TESTED_VERSIONS)
         .replace("@ssh@", &format!("{{{}}}", [&login_entries(first), login_method].concat().join(", ")))
         .replace("@selinux@\n", if has_selinux { selinux } else { "" })
         .replace("@hosts@\n", &hosts.iter().map(|host| render_host(host, first)).collect::<String>());

@@ -12,7 +12,6 @@
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
 //! bareplane: wrote new.yaml; edit it, then run: cluster-up --plan new.yaml
 //! bareplane: to apply that plan: cluster-up new.yaml
-//! bareplane: Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not 1.36.3
 //! 10.77.0.100
 //! ```
 //!
@@ -39,8 +38,8 @@
 //! `init pipeline --url` reads the tables of a database. It writes the steps that copy each to an Iceberg table, and count
 //! its new and changed rows by the hour. It chooses each cursor by the names of the columns: check them.
 //!
-//! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2.3, which upstream supports together. Bareplane's
-//! own tests run Kubernetes 1.33.4 and 1.34.3. With `--full` the optional sections are in effect, not comments.
+//! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2.3, which upstream supports together.
+//! With `--full` the optional sections are in effect, not comments.
 //!
 //! # Status
 //! `status` prints a line for each area, and then the findings, worst first and causes before their effects, each

@@ -9,7 +9,6 @@ cluster:
   name: @name@
   # To upgrade, raise it by one minor version at a time. Each gets fixes for about a year:
   # see https://kubernetes.io/releases/
-  # @tested@.
   kubernetes: "1.36.3"
   # containerd 2.3 has long-term support. Its package would give containers only 1024 open files.
   runtime: {containerd: "2.3"}
