@@ -15,7 +15,7 @@ LAB_VIP=10.77.0.100
 PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render node-agents zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
   es-setup es-query kibana-objects fluentd-render journal-tail log-tail log-parse kube-enrich efk-ship vulndb-build img-build img-label
   img-sbom img-scan scan-gate img-push img-sign tag-watch chart-push helm-bump argo-app argo-wait rollout-check
-  backup-store)
+  backup-store os-audit os-harden)
 
 need_platform() {
   need_cluster_hosts && need_zabbix && need_elastic_users && need_registry && need_maven && need_argocd && need_yaml &&
@@ -116,4 +116,4 @@ platform_save() {
 
 guide() { bash -eo pipefail -c "$(guide_step whole-platform "$1")"; }
 
-page() { curl -fsS --max-time 10 "http://$LAB_VIP/"; }
+page() { curl -fsS --max-time 10 "https://$LAB_VIP/"; }

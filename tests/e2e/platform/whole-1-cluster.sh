@@ -6,6 +6,7 @@
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
 uses platform settings
+uses platform/secrets
 platform_lab
 
 expect 0 guide 1
@@ -17,7 +18,13 @@ bareplane init --full --out - >"$WORK/full.json"
 DOCUMENT=$WORK/full.json edit_document .
 # switch_on PATHS: takes these keys from the document in which none is a comment.
 switch_on() { edit_document "reduce path($1) as \$path (.; setpath(\$path; \$full[0] | getpath(\$path)))" --slurpfile full "$WORK/full.json"; }
-switch_on '.addons, .cluster.certificate_renewal'
+switch_on '.addons, .tls, .hardening, .cluster.certificate_renewal'
+# issue_certificate DAYS
+issue_certificate() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days "$1" -subj /CN=shop -CA "$WORK/site/ca.crt" -CAkey "$WORK/site/ca.key" \
+    -addext "subjectAltName=IP:$LAB_VIP" -addext basicConstraints=CA:FALSE -keyout /etc/bareplane/site.key -out /etc/bareplane/site.crt 2>/dev/null
+}
+issue_certificate 5
 edit_document '.cluster.registry_mirrors."*" = ["https://mirror.lan"] | .packages = {kubernetes: {mirror: "file:/opt/mirror", $key}} |
   .cluster.registries."mirror.lan" = {user: "nodes", password: "env:PULL_PASSWORD", ca_file: "/etc/bareplane/ca.crt"} |
   .addons += [{name: "metallb", values: {addresses: ["10.77.0.200-10.77.0.220"]}}] | .addons[].repo = "https://charts.lan"' --arg key "$PACKAGE_MIRROR/key.asc"
@@ -67,7 +74,7 @@ for name in cp1 cp2 cp3; do
 done
 proved "each API server refuses a privileged pod and logs who reads a Secret, whose value is not in etcd's files"
 
-switch_on '.cluster.backup, .monitoring, .logging["keep", "shipper"], (.endpoints, .logins)["zabbix", "elasticsearch", "kibana"], .logins["backup", "bmc"]'
+switch_on '.cluster.backup, .monitoring, .logging["keep", "audit", "shipper"], (.endpoints, .logins)["zabbix", "elasticsearch", "kibana"], .logins["backup", "bmc"]'
 edit_document '.logins.backup.user = env.AWS_ACCESS_KEY_ID | (.hosts[] | select(.name == "w1")).bmc = {$address}' --arg address "$BMC_ADDRESS"
 expect 2 env -u BMC_PASSWORD -u ZABBIX_PASSWORD -u PULL_PASSWORD cluster-up apply platform.yaml
 assert_stderr BMC_PASSWORD && assert_stderr ZABBIX_PASSWORD && assert_stderr PULL_PASSWORD
@@ -108,10 +115,17 @@ cat >volume.yaml <<END
 END
 expect 0 kubectl apply -f volume.yaml
 for url in "http://$LAB_VIP" "https://$LAB_VIP" http://10.77.0.200; do
-  eventually 180 curl -fsSk --max-time 5 "$url"
+  eventually 180 curl -fsSL --max-time 5 "$url"
   grep -qx stored "$OUT" || fail "$url has another page"
 done
 hosts exec "$(kubectl get pod web -o 'jsonpath={.spec.nodeName}')" grep -rqx stored /opt/local-path-provisioner || fail "the volume is not on the node"
+[ "$(curl -so /dev/null -w '%{redirect_url}' "http://$LAB_VIP/a")" = "https://$LAB_VIP/a" ] || fail "HTTP is not redirected"
+expect 1 bareplane status --timeout 60s platform.yaml
+assert_records 'any(.check == "expiry" and .status == "fail" and (.target | contains("applications")))'
+issue_certificate 90
+expect 0 as_client ha-drill observe --kubeconfig admin.conf --url "https://$LAB_VIP/" -- cluster-up apply --part addons platform.yaml
+eventually 60 cert-expiry scan --file /etc/bareplane/site.crt "$LAB_VIP:443"
+proved "the status names a certificate that expires, and its renewal fails no request"
 expect 0 kubectl delete -f volume.yaml
 has_no_volume() { [ -z "$(kubectl get persistentvolumes -o name)" ]; }
 eventually 120 has_no_volume
@@ -121,5 +135,14 @@ edit_document '(.addons[] | select(.name == "metallb")).remove = true'
 expect 0 cluster-up apply --part addons platform.yaml
 [ -z "$(kubectl get -n metallb-system daemonsets,ipaddresspools -o name)" ] || fail "MetalLB is left"
 proved "MetalLB is removed with its pool"
+
+has_audit_event() {
+  es-query --platform platform.yaml --index logs-audit-main --since 2h 'app.objectRef.name:marker AND app.verb:create' | jq_check '.app.user.username == "kubernetes-admin"'
+}
+eventually 180 has_audit_event
+proved "Elasticsearch says who created the Secret"
+
+assert_secrets_stay_in_place
+proved "each secret is only on the hosts that need it, and in no plan, status, history or bundle"
 
 platform_save 1

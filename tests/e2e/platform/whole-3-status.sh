@@ -93,7 +93,7 @@ edit_document 'del(.logging.image)'
 expect 0 cluster-up apply --part logging platform.yaml
 [ -z "$(kubectl -n logging get daemonsets,secrets -o name)" ] || fail "the DaemonSet is left"
 expect 0 kubectl -n logging wait --for delete --timeout 2m pods --all
-curl -fsS "http://$LAB_VIP/units" >/dev/null
+curl -fsS "https://$LAB_VIP/units" >/dev/null
 eventually 180 es-query --platform platform.yaml --index logs-pods-main 'message:units AND kubernetes.labels.app:basket'
 proved "without an image, systemd units take over from the DaemonSet"
 

@@ -2,7 +2,7 @@
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 # Faults of the guide's platform, for tests/e2e/platform/whole-5-faults.sh and tests/bench/host-failures.
 
-drill() { as_client ha-drill hosts --kubeconfig admin.conf --url "http://$LAB_VIP/" "$@" platform.yaml; }
+drill() { as_client ha-drill hosts --kubeconfig admin.conf --url "https://$LAB_VIP/" "$@" platform.yaml; }
 
 # lab_drill INJECT HEAL OPTION…: a drill whose fault is two calls of hosts-lab.
 lab_drill() {
@@ -18,7 +18,7 @@ spread_workloads() {
 
 # observe_page COMMAND…: prints the counts of the page's client during the command, which may take the API away.
 observe_page() {
-  { as_client ha-drill observe --kubeconfig admin.conf --url "http://$LAB_VIP/" --deadline 2s -- "$@" || true; } |
+  { as_client ha-drill observe --kubeconfig admin.conf --url "https://$LAB_VIP/" --deadline 2s -- "$@" || true; } |
     jq -c 'select(.record == "drill-observation") | {command_status, elapsed_ms} + .applications[0]'
 }
 
@@ -98,7 +98,7 @@ end_service_client() {
 post_orders() {
   local number
   for number in $(seq "$2"); do echo "/order-$1-$number" && sleep 0.1; done |
-    xargs -P 30 -I PATH sh -c 'curl -s -o /dev/null --max-time 2 -d book -w "$0 %{http_code}\n" "http://$1$0" || true' PATH "$LAB_VIP"
+    xargs -P 30 -I PATH sh -c 'curl -s -o /dev/null --max-time 2 -d book -w "$0 %{http_code}\n" "https://$1$0" || true' PATH "$LAB_VIP"
 }
 
 # Prints the path of each POST that a pod has received.

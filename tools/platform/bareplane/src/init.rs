@@ -49,7 +49,7 @@ pub(crate) struct InitArgs {
     /// Name of the cluster, pipeline or Maven module
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
-    /// Switch on add-ons, monitoring, logging, image updates, off-site backups and renewal, and write a scan policy too
+    /// Switch on add-ons, TLS, hardening, monitoring, logging, image updates, off-site backups and renewal, and write a scan policy too
     #[arg(long)]
     full: bool,
     /// Hosts that become balancers, as ssh reaches them

@@ -22,6 +22,8 @@ cluster:
   audit: {}
   # Privileged pods are refused. An add-on that needs them gets `privileged: true`.
   pod_security: baseline
+  # The cluster's CA signs the kubelets' certificates, and the API servers verify them.
+  kubelet_certificates: verified
   # From the CIS benchmark. A pod's token then expires after an hour, so its client must read the file again.
   api_server: {flags: {profiling: false, service-account-extend-token-expiration: false}}
   controller_manager: {flags: {profiling: false}}
@@ -50,6 +52,9 @@ defaults:
 # Roles: lb, control-plane, etcd, worker. To monitor a host's hardware, add `bmc: {address: …}`.
 hosts:
 @hosts@
+
+# Each host drops what its roles do not need. Open more with `open: [{port: 9100/tcp, allow: [10.1.0.0/16]}]`.
+firewall: {}
 
 # The rest is optional.
 

@@ -16,11 +16,17 @@ logins:
   backup: {user: bareplane, password: "env:BACKUP_SECRET_KEY", ca_file: /etc/bareplane/ca.crt}
   bmc: {user: root, password: "env:BMC_PASSWORD", ca_file: /etc/bareplane/ca.crt}
 
-# Installed in this order. metallb, elastic and kafka are known by name too; others need a chart or a manifest.
+# Installed in this order. metrics-server, metallb, elastic and kafka are known by name too.
 addons:
   - {name: traefik}
   - {name: local-path}
   - {name: argocd}
+
+# The certificate of your applications. Traefik redirects HTTP to HTTPS.
+tls: {cert_file: /etc/bareplane/site.crt, key: "file:/etc/bareplane/site.key"}
+
+# os-harden on every host; ssh then accepts no passwords. `skip: [RULE]` leaves a rule out.
+hardening: {}
 
 # A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key.
 monitoring:
@@ -34,6 +40,7 @@ monitoring:
 # The logs of all pods and the journals of all hosts. Without `image`, systemd units ship both.
 logging:
   keep: 30d
+  audit: true
   image: registry.lan/node-logs:@release@
   shipper: {user: shipper, password: "file:/etc/bareplane/shipper.password"}
 
