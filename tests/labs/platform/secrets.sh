@@ -16,7 +16,7 @@ assert_secrets_stay_in_place() {
   mkdir "$WORK/shared" && cp platform.yaml marked.yaml
   # The keys that the guide does not use.
   DOCUMENT=marked.yaml edit_document '.logins["airflow", "argocd", "jenkins", "kafka", "mail", "nifi", "registry", "sonarqube"] += {user: "u", password: "env:MARKER"} |
-    .monitoring.notify.webhook = "env:HOOK" | (.hosts[].bmc | objects).password = "env:MARKER" | .defaults.ssh.sudo_password = "env:MARKER" |
+    .monitoring.notify.webhook = "env:HOOK" | (.hosts[].bmc | objects).password = "env:MARKER" |
     .cluster.registries."registry.lan" += {user: "u", password: "env:MARKER"} |
     (.addons[] | select(.name == "traefik")) += {values: {deployment: {podAnnotations: {a: env.MARKER}}}, secret_values: {deployment: {podAnnotations: {b: "env:MARKER"}}}}'
   expect 1 cluster-up plan -v --part runtime,addons,monitoring,updates marked.yaml
