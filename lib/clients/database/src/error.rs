@@ -19,6 +19,8 @@ pub struct Error {
     pub hint: Option<String>,
     /// The server's error context, such as `COPY orders, line 3, column amount: "x"`.
     pub context: Option<String>,
+    /// Whether PostgreSQL refused the values of a row, as opposed to the statement.
+    pub is_bad_row: bool,
     /// Whether the server refused the password, as opposed to the kind of connection.
     pub(crate) is_wrong_password: bool,
 }
@@ -31,6 +33,7 @@ impl Error {
             message: message.into(),
             hint: None,
             context: None,
+            is_bad_row: false,
             is_wrong_password: false,
         }
     }
@@ -89,5 +92,9 @@ impl Error {
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         self.kind
+    }
+
+    fn hint(&self) -> Option<String> {
+        self.hint.clone()
     }
 }

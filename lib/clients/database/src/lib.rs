@@ -3,7 +3,8 @@
 //! A [`Reader`] reads one table in batches. Each [`Batch`] holds complete lines and the position, a list of
 //! [`Scalar`]s, to resume after. [`Overlap`] drops rows that were already emitted when a run starts slightly
 //! before the last position. [`ChangeStream`] emits a snapshot of a table and then every change to it (change
-//! data capture, CDC). The [`load`] module writes rows into a PostgreSQL table. A [`Url`] has the hosts, the
+//! data capture, CDC), and the [`capture`] module does so for many tables at once.
+//! The [`load`] module writes rows into a PostgreSQL table. A [`Url`] has the hosts, the
 //! login and the TLS settings. PostgreSQL connections are safe behind a transaction pool.
 //!
 //! Values are converted without loss: integers and decimals become JSON numbers with all their digits, bytes
@@ -21,6 +22,8 @@
 //! assert_eq!(batch.lines, b"{\"id\":1,\"n\":9007199254740993}\n");
 //! ```
 
+#[cfg(not(minimal_build))]
+pub mod capture;
 mod changes;
 mod column_types;
 mod error;

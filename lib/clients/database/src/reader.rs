@@ -130,7 +130,7 @@ pub fn table_names(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) 
 
 /// Reads one table in batches.
 #[derive(Debug)]
-pub struct Reader(Box<dyn RowSource>);
+pub struct Reader(pub(crate) Box<dyn RowSource>);
 
 impl Reader {
     /// Connects and opens a table.
@@ -163,6 +163,13 @@ impl Reader {
     /// Returns the types of the selected columns, and the key among them.
     pub fn source_columns(&self) -> &SourceColumns {
         self.0.source_columns()
+    }
+
+    /// Like [`Self::source_columns`], but a column without a type, as `SQLite` allows, is `json`.
+    pub fn typed_columns(&self) -> SourceColumns {
+        let declared = self.source_columns();
+        let column = |name: &str| (name.to_owned(), declared.type_of(name).unwrap_or("json").to_owned());
+        SourceColumns { columns: self.column_names().map(column).collect(), ..declared.clone() }
     }
 
     /// Samples the table, with its rows up to the resume position if `has_position`. Call this before the first

@@ -26,6 +26,14 @@ impl WaitPolicy {
         Self(Some(Arc::new(check)))
     }
 
+    /// Creates a policy that waits until a signal arrives or the deadline passes.
+    pub fn until_stop(stop: &Arc<process::StopSignal>) -> Self {
+        let stop = Arc::clone(stop);
+        Self::until(move || {
+            stop.is_requested().then(|| if stop.is_timed_out() { "deadline" } else { "interrupted" })
+        })
+    }
+
     /// Returns the error code if waiting should stop.
     pub(crate) fn cancel_reason(&self) -> Option<&'static str> {
         self.0.as_ref().and_then(|check| check())

@@ -51,6 +51,11 @@ pub fn document_directory(document: Option<&cli::Input>) -> &Path {
 const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 impl BrokerArgs {
+    /// Returns the options of a command that takes its brokers only from documents.
+    pub fn from_documents(platform: PlatformArgs) -> Self {
+        Self { first: Vec::new(), platform, security: None, config: Vec::new(), timeout: None }
+    }
+
     /// Returns the deadline of the whole run, counted from this call; `None` without `--timeout`.
     pub fn deadline(&self) -> Option<Instant> {
         self.timeout.map(|timeout| Instant::now() + *timeout)

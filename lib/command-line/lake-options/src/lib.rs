@@ -58,6 +58,32 @@ impl std::fmt::Display for Location {
 }
 
 impl Location {
+    /// Returns the location of a lake in a pipeline document.
+    ///
+    /// # Errors
+    /// Fails if a variable or file that it refers to is missing.
+    pub fn of_step(lake: &pipeline::Lake) -> cli::Result<Self> {
+        let url = match lake.url.strip_prefix("env:") {
+            Some(name) => {
+                std::env::var(name).invalid(format!("reading the URL of {} from {}", lake.name, lake.url))?
+            }
+            None => lake.url.clone(),
+        };
+        let resolve = |catalog: &String| match catalog.parse() {
+            Ok(reference) => cli::read_secret(&reference),
+            Err(_) => Ok(catalog.clone()),
+        };
+        let catalog = lake.catalog.as_ref().map(resolve).transpose()?;
+        Ok(Self {
+            url: Some(url),
+            format: Some(lake.format),
+            catalog,
+            namespace: lake.namespace.clone(),
+            token: lake.catalog_token.clone(),
+            credential: lake.catalog_credential.clone(),
+        })
+    }
+
     /// Whether the lake's tables are in a catalog.
     pub fn has_catalog(&self) -> bool {
         self.catalog.is_some()
@@ -97,24 +123,7 @@ pub fn read_step(file: &cli::Input, step: &str) -> cli::Result<(Location, pipeli
         _ => None,
     });
     let lake = lake.invalid(format!("reading {file}"))?.clone();
-    let url = match lake.url.strip_prefix("env:") {
-        Some(name) => std::env::var(name).invalid(format!("reading the URL of {step} from {}", lake.url))?,
-        None => lake.url.clone(),
-    };
-    let resolve = |catalog: &String| match catalog.parse() {
-        Ok(reference) => cli::read_secret(&reference),
-        Err(_) => Ok(catalog.clone()),
-    };
-    let catalog = lake.catalog.as_ref().map(resolve).transpose()?;
-    let location = Location {
-        url: Some(url),
-        format: Some(lake.format),
-        catalog,
-        namespace: lake.namespace.clone(),
-        token: lake.catalog_token.clone(),
-        credential: lake.catalog_credential.clone(),
-    };
-    Ok((location, lake, pipeline))
+    Ok((Location::of_step(&lake)?, lake, pipeline))
 }
 
 /// An open lake.

@@ -32,6 +32,7 @@ impl Pipeline {
         let field = step.input_fields().into_iter().find(|field| !is_row_change_field(field))?;
         let problem = match step.engine {
             Engine::Spark => "which have it inside the row",
+            Engine::Native if step.skip_changes => return None,
             Engine::Native => "and their first update or delete will end the step",
         };
         Some(Warning {

@@ -31,6 +31,7 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_formats();
         validator.check_engines();
         validator.check_workloads();
+        validator.check_captures();
     }
 }
 
@@ -49,6 +50,13 @@ impl Validator<'_> {
         let sinks = pipeline.sinks.iter().enumerate();
         sources
             .map(|(n, step)| (format!("sources[{n}]"), step.name.as_str()))
+            .chain(
+                pipeline
+                    .captures
+                    .iter()
+                    .enumerate()
+                    .map(|(n, step)| (format!("captures[{n}]"), step.name.as_str())),
+            )
             .chain(windows.map(|(n, step)| (format!("windows[{n}]"), step.name.as_str())))
             .chain(sinks.map(|(n, step)| (format!("sinks[{n}]"), step.name())))
     }
@@ -88,6 +96,7 @@ impl Validator<'_> {
         let lakes = self.pipeline.sinks.iter().filter(|sink| is_lake(sink)).map(Sink::name).collect();
         for (n, sink) in self.pipeline.sinks.iter().enumerate() {
             match sink {
+                Sink::Warehouse(warehouse) if warehouse.capture.is_some() => {}
                 Sink::Warehouse(warehouse) => {
                     self.check_defined(format!("sinks[{n}].from"), "lake", &warehouse.from, &lakes);
                     self.check_warehouse_topic(n, warehouse);
@@ -155,7 +164,7 @@ impl Validator<'_> {
                 ("slot", source.slot.is_some()),
                 ("publication", source.publication.is_some()),
                 ("server_id", source.server_id.is_some()),
-                ("accept_gaps", source.accept_gaps),
+                ("accept_gaps", source.accept_gaps && !is_incremental),
             ] {
                 if is_set && !is_cdc {
                     self.report(key_path(key), "only applies to change capture (mode: cdc)");
@@ -176,6 +185,25 @@ impl Validator<'_> {
         for (path, reason) in limits {
             self.report(path, reason);
         }
+    }
+
+    fn check_captures(&self) {
+        let Pipeline { captures, databases, sinks, .. } = self.pipeline;
+        for (n, capture) in captures.iter().enumerate() {
+            self.check_defined(format!("captures[{n}].from"), "database", &capture.from, &key_set(databases));
+        }
+        let names = captures.iter().map(|capture| &*capture.name).collect();
+        for (n, sink) in sinks.iter().enumerate() {
+            if let Some(name) = sink.capture() {
+                self.check_defined(format!("sinks[{n}].capture"), "capture", name, &names);
+            } else if matches!(sink, Sink::Warehouse(Warehouse { schema: Some(_), .. })) {
+                self.report(
+                    format!("sinks[{n}].schema"),
+                    "only applies to a capture; write SCHEMA.NAME in `table`",
+                );
+            }
+        }
+        self.pipeline.capture_problems().into_iter().for_each(|(path, reason)| self.report(path, reason));
     }
 
     fn check_workloads(&self) {
@@ -257,7 +285,7 @@ impl Validator<'_> {
         for (n, sink) in self.pipeline.sinks.iter().enumerate() {
             let Sink::Warehouse(warehouse) = sink else { continue };
             let key_path = |key: &str| format!("sinks[{n}].{key}");
-            if warehouse.mode == LoadMode::Merge && warehouse.key.is_empty() {
+            if warehouse.mode == LoadMode::Merge && warehouse.key.is_empty() && warehouse.capture.is_none() {
                 self.report(key_path("key"), "missing: merging needs key columns");
             }
             if canonical_scheme(&warehouse.url) == "postgres" {

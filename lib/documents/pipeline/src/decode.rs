@@ -11,11 +11,11 @@ use yaml::{Field, MappingReader};
 use crate::expressions::{Aggregate, Partition};
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
-    NosqlKind, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine,
-    TableFormat, Topic, ValueFormat, Warehouse, Watch, Windows,
+    NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
+    SourceEngine, TableFormat, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
-use crate::{clean, cron, defaults, validators, workload};
+use crate::{capture, clean, cron, defaults, validators, workload};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -40,6 +40,7 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
         return None;
     }
     let mut keys = root.mapping()?;
+    let captures = keys.optional_or("captures", Vec::new(), |f| f.list(|f| Some(capture::decode(f))));
     let pipeline = Pipeline {
         version: keys.required("version", |f| f.integer(1..=1)).unwrap_or_default(),
         name: keys.required("name", validators::label).unwrap_or_default(),
@@ -47,16 +48,16 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
             decode_named_entries(f, |name, f| Some((decode_database_name(name, f)?, decode_database(f)?)))
         }),
         kafka: keys.optional("kafka", decode_kafka),
-        topics: keys
-            .required("topics", |f| {
-                decode_named_entries(f, |name, f| Some((decode_topic_name(name, f)?, decode_topic(f)?)))
-            })
-            .unwrap_or_default(),
+        topics: required_unless(!captures.is_empty(), &mut keys, "topics", |f| {
+            decode_named_entries(f, |name, f| Some((decode_topic_name(name, f)?, decode_topic(f)?)))
+        }),
+        captures,
         sources: keys.optional_or("sources", Vec::new(), |f| f.list(|f| Some(decode_source(f)))),
         windows: keys.optional_or("windows", Vec::new(), |f| f.list(|f| Some(decode_window_step(f)))),
         sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(decode_sink(f)))),
         schedule: keys.optional("schedule", decode_schedule),
         watch: keys.optional_or("watch", Watch::default(), decode_watch),
+        pods: keys.optional("pods", workload::decode_pods).unwrap_or_default(),
         nifi: keys.optional("nifi", workload::decode_nifi).unwrap_or_default(),
         workloads: keys.optional_or("workloads", BTreeMap::new(), |f| {
             decode_named_entries(f, |name, f| Some((name.to_owned(), workload::decode_workload(f)?)))
@@ -66,8 +67,18 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
     Some(pipeline)
 }
 
+/// Decodes a key that only a document or a sink with a capture may omit.
+fn required_unless<T: Default>(
+    has_capture: bool,
+    keys: &mut MappingReader,
+    key: &'static str,
+    read: impl FnOnce(&Field) -> Option<T>,
+) -> T {
+    if has_capture { keys.optional(key, read) } else { keys.required(key, read) }.unwrap_or_default()
+}
+
 /// Decodes a mapping with user-defined keys.
-fn decode_named_entries<T>(
+pub(crate) fn decode_named_entries<T>(
     field: &Field,
     read: impl Fn(&str, &Field) -> Option<(String, T)>,
 ) -> Option<BTreeMap<String, T>> {
@@ -147,7 +158,7 @@ fn decode_registry(field: &Field) -> Option<Registry> {
     Some(registry)
 }
 
-fn decode_kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
+pub(crate) fn decode_kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
     decode_named_entries(field, |name, f| {
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
@@ -201,6 +212,8 @@ fn decode_source(field: &Field) -> Source {
         publication: None,
         server_id: None,
         accept_gaps: false,
+        accept_schema: false,
+        resnapshot: None,
         every: None,
         clean: Vec::new(),
         to: String::new(),
@@ -222,6 +235,8 @@ fn decode_source(field: &Field) -> Source {
     source.publication = keys.optional("publication", validators::name);
     source.server_id = keys.optional("server_id", |f| f.integer(1..=u32::MAX));
     source.accept_gaps = keys.optional_or("accept_gaps", false, Field::boolean);
+    source.accept_schema = keys.optional_or("accept_schema", false, Field::boolean);
+    source.resnapshot = keys.optional("resnapshot", Field::text);
     source.every = keys.optional("every", validators::positive_span);
     source.clean = keys.optional_or("clean", Vec::new(), |f| f.list(clean::decode::rule));
     source.to = keys.required("to", validators::topic).unwrap_or_default();
@@ -230,7 +245,7 @@ fn decode_source(field: &Field) -> Source {
 }
 
 /// Decodes a list of names that may be empty, as it is in the normal form.
-fn names_or_empty(field: &Field) -> Option<Vec<String>> {
+pub(crate) fn names_or_empty(field: &Field) -> Option<Vec<String>> {
     match field.value() {
         yaml::Value::List(items) if items.is_empty() => Some(Vec::new()),
         _ => validators::names(field),
@@ -238,7 +253,7 @@ fn names_or_empty(field: &Field) -> Option<Vec<String>> {
 }
 
 /// Decodes a replication slot name by PostgreSQL's rules.
-fn decode_slot_name(field: &Field) -> Option<String> {
+pub(crate) fn decode_slot_name(field: &Field) -> Option<String> {
     let slot_name = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let is_valid = (1..=63).contains(&slot_name.len()) && slot_name.chars().all(is_allowed);
@@ -267,6 +282,7 @@ fn decode_window_step(field: &Field) -> Windows {
         emit: Emit::default(),
         dedupe: None,
         join: None,
+        skip_changes: false,
     };
     let Some(mut keys) = field.mapping() else { return windows };
     let engine_choices = [("native", Engine::Native), ("spark", Engine::Spark)];
@@ -286,6 +302,7 @@ fn decode_window_step(field: &Field) -> Windows {
     windows.aggregates = keys.required("aggregates", decode_aggregates).unwrap_or_default();
     windows.emit = keys.optional_or("emit", Emit::default(), |f| f.one_of(&emit_choices));
     windows.dedupe = keys.optional("dedupe", decode_dedupe);
+    windows.skip_changes = keys.optional_or("skip_changes", false, Field::boolean);
     windows.join = keys.optional("join", decode_join);
     keys.finish();
     windows
@@ -399,9 +416,12 @@ fn decode_sink(field: &Field) -> Sink {
 
 fn decode_lake(mut keys: MappingReader) -> Lake {
     let format_choices = [("parquet", TableFormat::Parquet), ("iceberg", TableFormat::Iceberg)];
+    let capture = keys.optional("capture", validators::label);
     let lake = Lake {
         name: keys.required("name", validators::label).unwrap_or_default(),
-        from: keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default(),
+        from: required_unless(capture.is_some(), &mut keys, "from", |f| {
+            validators::non_empty_list(f, validators::topic)
+        }),
         url: keys.required("url", |f| validators::url(f, &["s3", "file"])).unwrap_or_default(),
         partition: keys.optional_or("partition", Vec::new(), decode_partitions),
         roll: keys.optional_or("roll", Roll::default(), decode_roll),
@@ -411,6 +431,9 @@ fn decode_lake(mut keys: MappingReader) -> Lake {
         catalog_token: keys.optional("catalog_token", Field::parse),
         catalog_credential: keys.optional("catalog_credential", Field::parse),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
+        capture,
+        reject: keys.optional_or("reject", false, Field::boolean),
+        accept_gaps: keys.optional_or("accept_gaps", false, Field::boolean),
         retain: keys.optional("retain", validators::positive_span),
     };
     keys.finish();
@@ -446,16 +469,23 @@ fn decode_roll(field: &Field) -> Option<Roll> {
 
 fn decode_warehouse(mut keys: MappingReader) -> Warehouse {
     let mode_choices = [("append", LoadMode::Append), ("merge", LoadMode::Merge)];
+    let capture = keys.optional("capture", validators::label);
     let warehouse = Warehouse {
         name: keys.required("name", validators::label).unwrap_or_default(),
-        from: keys.required("from", validators::label).unwrap_or_default(),
+        from: required_unless(capture.is_some(), &mut keys, "from", validators::label),
         topic: keys.optional("topic", validators::topic),
         url: keys.required("url", |f| validators::url(f, &WAREHOUSE_SCHEMES)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),
         role: keys.optional("role", validators::name),
-        table: keys.required("table", validators::name).unwrap_or_default(),
+        table: required_unless(capture.is_some(), &mut keys, "table", validators::name),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
         version_field: keys.optional_with_alias("version_field", "newer_by", validators::name),
+        capture,
+        schema: keys.optional("schema", validators::name),
+        reject: keys.optional_or("reject", false, Field::boolean),
+        on_empty: keys.optional("on_empty", |f| {
+            f.one_of(&[("refill", OnEmpty::Refill), ("continue", OnEmpty::Continue)])
+        }),
         mode: keys.optional_or("mode", LoadMode::default(), |f| f.one_of(&mode_choices)),
     };
     keys.finish();
@@ -485,6 +515,7 @@ fn decode_nosql(mut keys: MappingReader) -> Nosql {
         url: keys.optional("url", |f| validators::url(f, &NOSQL_SCHEMES)),
         table: keys.required("table", validators::name).unwrap_or_default(),
         pk: keys.required("pk", validators::name).unwrap_or_default(),
+        reject: keys.optional_or("reject", false, Field::boolean),
         sk: keys.optional("sk", validators::name),
         version_field: keys.optional_with_alias("version_field", "newer_by", validators::name),
         password: keys.optional("password", Field::parse),
@@ -523,6 +554,8 @@ fn decode_watch(field: &Field) -> Option<Watch> {
     let watch = Watch {
         lag_max: keys.optional("lag_max", |f| f.integer(0..=u64::from(u32::MAX))),
         lag_for: keys.optional_or("lag_for", defaults::lag_for(), Field::parse),
+        age_max: keys.optional("age_max", validators::positive_span),
+        slot_max: keys.optional("slot_max", Field::parse),
         freshness: keys.optional("freshness", validators::positive_span),
     };
     keys.finish();

@@ -50,3 +50,7 @@ pub(crate) fn timeout() -> Span {
 pub(crate) fn lag_for() -> Span {
     Span::from_millis(120_000)
 }
+
+pub(crate) fn snapshot_interval() -> Span {
+    Span::from_millis(3_600_000)
+}

@@ -7,6 +7,7 @@
 //!
 //! Cleaning rules have their own module, [`clean`], because commands also read them from their arguments.
 
+mod capture;
 mod change_conflicts;
 mod check;
 pub mod clean;
@@ -25,18 +26,19 @@ mod warnings;
 mod workload;
 mod zone;
 
+pub use capture::{Capture, CaptureMode, TableRules};
 pub use engines::{Unsupported, is_nifi_identifier};
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
-    NosqlKind, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine,
-    TableFormat, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
+    NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
+    SourceEngine, TableFormat, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use units::{Size, Span};
 pub use warnings::Warning;
-pub use workload::{Nifi, Workload};
+pub use workload::{Nifi, Pods, Workload};
 pub use yaml::{MAX_BYTES, Problem};
 pub use zone::{UnknownZone, Weekday, Zone};
 

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use units::{Size, Span};
 
+use crate::capture::Capture;
 use crate::clean::Rule;
 use crate::defaults;
 use crate::expressions::{Aggregate, Partition, SecretRef};
-use crate::workload::{Nifi, Workload};
+use crate::workload::{Nifi, Pods, Workload};
 use crate::zone::{Weekday, Zone};
 
 /// A data pipeline from databases through topics and windowed aggregations to sinks.
@@ -27,7 +28,11 @@ pub struct Pipeline {
     /// The Kafka connection; null if the steps are connected by pipes on one host.
     pub kafka: Option<Kafka>,
     /// The topics, by name.
+    #[serde(default)]
     pub topics: BTreeMap<String, Topic>,
+    /// The steps that publish many tables of a database.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub captures: Vec<Capture>,
     /// The steps that read a table, clean its rows and write them to a topic.
     #[serde(default)]
     pub sources: Vec<Source>,
@@ -48,6 +53,9 @@ pub struct Pipeline {
     /// The sizes of steps on Kubernetes, by step name.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workloads: BTreeMap<String, Workload>,
+    /// The settings of all pods on Kubernetes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pods: Pods,
 }
 
 /// A source database.
@@ -251,6 +259,12 @@ pub struct Source {
     pub clean: Vec<Rule>,
     /// The output topic.
     pub to: String,
+    /// Whether the step continues after a change of the columns or the key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accept_schema: bool,
+    /// Any text; whenever it changes, all rows are read again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub resnapshot: Option<String>,
 }
 
 impl Source {
@@ -331,6 +345,9 @@ pub struct Windows {
     pub dedupe: Option<Dedupe>,
     /// A join with another topic; null for none.
     pub join: Option<Join>,
+    /// Whether updates, deletes and truncates among change records are skipped; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub skip_changes: bool,
 }
 
 /// The engine that runs a window step.
@@ -465,6 +482,7 @@ pub struct Lake {
     pub name: String,
     /// The input topics.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub from: Vec<String>,
     /// `s3://BUCKET/PREFIX`, `file:PATH`, or a reference to such a URL: `env:NAME`, `file:PATH`.
     pub url: String,
@@ -503,6 +521,15 @@ pub struct Lake {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub retain: Option<Span>,
+    /// The capture whose tables are copied, instead of `from`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub capture: Option<String>,
+    /// Whether bad rows go to a file in the state directory; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reject: bool,
+    /// Whether the step continues although messages were deleted before it read them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accept_gaps: bool,
 }
 
 /// The table format of a lake.
@@ -547,6 +574,7 @@ pub struct Warehouse {
     /// The step's name: an RFC 1123 label.
     pub name: String,
     /// The lake whose files are loaded.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub from: String,
     /// The lake's topic to load; may be null if the lake has only one.
     pub topic: Option<String>,
@@ -560,6 +588,7 @@ pub struct Warehouse {
     /// and is required for other databases.
     pub role: Option<String>,
     /// The target table.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub table: String,
     /// The key columns that identify a row; required for merging.
     #[serde(default)]
@@ -570,6 +599,18 @@ pub struct Warehouse {
     /// The handling of rows that already exist in the table.
     #[serde(default)]
     pub mode: LoadMode,
+    /// The capture whose tables are copied, instead of `from`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub capture: Option<String>,
+    /// The schema of a capture's tables; absent for the user's current one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub schema: Option<String>,
+    /// Whether bad rows go to a file in the state directory; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reject: bool,
+    /// What `mode: append` does if the table was emptied; absent to refuse.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_empty: Option<OnEmpty>,
 }
 
 /// The handling of rows that already exist in a warehouse table.
@@ -582,6 +623,17 @@ pub enum LoadMode {
     Append,
     /// Replaces existing rows that have the same key.
     Merge,
+}
+
+/// The handling of a warehouse table that has lost the rows which were appended to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum OnEmpty {
+    /// Loads the whole lake again.
+    Refill,
+    /// Loads only the commits that are new.
+    Continue,
 }
 
 /// A sink that writes to a key-value or document store.
@@ -610,6 +662,9 @@ pub struct Nosql {
     /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub password: Option<SecretRef>,
+    /// Whether bad rows go to a file in the state directory; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reject: bool,
 }
 
 /// A type of key-value or document store.
@@ -695,11 +750,19 @@ pub struct Watch {
     /// The maximum age of a topic's newest record; null for no limit.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub freshness: Option<Span>,
+    /// The maximum time for which a record may wait for a consumer group; absent for no limit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub age_max: Option<Span>,
+    /// The maximum size of the log that a capture's slot retains; absent for 10 GiB.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub slot_max: Option<Size>,
 }
 
 impl Default for Watch {
     fn default() -> Self {
-        Self { lag_max: None, lag_for: defaults::lag_for(), freshness: None }
+        Self { lag_max: None, lag_for: defaults::lag_for(), freshness: None, age_max: None, slot_max: None }
     }
 }
 

@@ -1,9 +1,12 @@
 //! The settings for running a pipeline: the size of each step's pods, and the NiFi server.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use units::Size;
 use yaml::Field;
 
+use crate::decode::{decode_named_entries, names_or_empty};
 use crate::model::{Engine, Mode, Pipeline, Sink};
 use crate::validators;
 
@@ -22,6 +25,24 @@ pub struct Workload {
     /// The size of the volume for the step's state; null for the default.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub storage: Option<Size>,
+}
+
+/// The settings that all pods of a pipeline share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Pods {
+    /// The service account; null for the namespace's default.
+    pub service_account: Option<String>,
+    /// The Secrets with the logins to registries.
+    #[serde(default)]
+    pub pull_secrets: Vec<String>,
+    /// The labels that a node must have.
+    #[serde(default)]
+    pub node_selector: BTreeMap<String, String>,
+    /// The keys of the taints that the pods tolerate.
+    #[serde(default)]
+    pub tolerations: Vec<String>,
 }
 
 /// The server that runs the sources with `engine: nifi`.
@@ -51,6 +72,20 @@ pub(crate) fn decode_workload(field: &Field) -> Option<Workload> {
     };
     keys.finish();
     Some(workload)
+}
+
+pub(crate) fn decode_pods(field: &Field) -> Option<Pods> {
+    let mut keys = field.mapping()?;
+    let pods = Pods {
+        service_account: keys.optional("service_account", validators::name),
+        pull_secrets: keys.optional_or("pull_secrets", Vec::new(), names_or_empty),
+        node_selector: keys.optional_or("node_selector", BTreeMap::new(), |f| {
+            decode_named_entries(f, |label, f| Some((label.to_owned(), f.text()?)))
+        }),
+        tolerations: keys.optional_or("tolerations", Vec::new(), names_or_empty),
+    };
+    keys.finish();
+    Some(pods)
 }
 
 pub(crate) fn decode_nifi(field: &Field) -> Option<Nifi> {
@@ -83,6 +118,9 @@ impl Pipeline {
         let topics = match (window, self.sinks.iter().find(|sink| sink.name() == step)) {
             (Some(window), _) if window.engine == Engine::Spark => return (1, "Spark scales by executors"),
             (Some(window), _) => &window.from[..],
+            (_, Some(sink)) if sink.capture().is_some() => {
+                return (1, "one process copies all tables of a capture");
+            }
             (_, Some(Sink::Lake(lake))) if lake.key.is_empty() => &lake.from,
             (_, Some(sink)) if has_changes(sink) => {
                 return (1, "a key change or a truncate spans partitions");

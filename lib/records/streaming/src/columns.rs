@@ -57,6 +57,22 @@ impl SourceColumns {
         self.is_former_key(copy_key) && contains(&self.key, copy_key)
     }
 
+    /// Whether these are the `earlier` columns with the same types and key, and perhaps further ones.
+    pub fn extends(&self, earlier: &Self) -> bool {
+        let is_kept = |(name, column_type): &(String, String)| {
+            self.type_of(name) == Some(column_type)
+                && self.logical_types.get(name) == earlier.logical_types.get(name)
+        };
+        self.key.len() == earlier.key.len()
+            && contains(&self.key, &earlier.key)
+            && earlier.columns.iter().all(is_kept)
+    }
+
+    /// Returns the names of the columns.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.columns.iter().map(|(name, _)| name)
+    }
+
     /// Parses the value of [`Self::VARIABLE`].
     ///
     /// # Errors

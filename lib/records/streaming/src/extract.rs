@@ -39,6 +39,9 @@ pub struct Checkpoint {
     /// The evidence by which the next run recognizes the table; absent for change capture.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sample: Option<TableSample>,
+    /// The value of the source's `resnapshot` in the pipeline document, when all rows were last read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resnapshot: Option<String>,
 }
 
 /// A table's identity and some of its rows up to the cursor. Each row is a short hash of each of its columns.

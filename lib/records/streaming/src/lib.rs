@@ -4,6 +4,7 @@
 //! [`LakeFile`] and [`Load`] for sinks, and [`DagRun`] for Airflow. Their serialized form is a public format,
 //! and their doc comments are the descriptions in the JSON Schemas.
 
+mod bookmark;
 mod columns;
 mod dag;
 mod extract;
@@ -12,6 +13,7 @@ mod lake;
 mod message;
 mod warehouse;
 
+pub use bookmark::{Bookmark, Fingerprint};
 pub use columns::SourceColumns;
 pub use dag::{DagRun, DagState};
 pub use extract::{

@@ -35,8 +35,8 @@
 //! It also writes how it logged in: by which name, as which user, with which ssh configuration, and whether sudo
 //! is needed. So cluster-up(1) needs no option.
 //!
-//! `init pipeline --url` reads the tables of a database. It writes the steps that copy each to an Iceberg table, and count
-//! its new and changed rows by the hour. It chooses each cursor by the names of the columns: check them.
+//! `init pipeline --url` writes the steps that copy the tables of a database to Iceberg; see db-capture(1). If the
+//! server does not allow change capture, it prints what to set, and chooses snapshots.
 //!
 //! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2.3, which upstream supports together.
 //! With `--full` the optional sections are in effect, not comments.

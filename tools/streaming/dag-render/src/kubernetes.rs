@@ -23,6 +23,19 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
             _ => objects.push(deployment(site, step, &service_pod(site, step))),
         }
     }
+    // The platform's alarms see failed jobs, but not the exporter's metrics.
+    if let Some(check) =
+        steps.iter().find(|step| step.id == "check.lag" && !site.pipeline.captures.is_empty())
+    {
+        let mut job = cron_job(
+            site,
+            &Step { id: "check.health".to_owned(), commands: check.commands.clone(), ..Step::default() },
+        );
+        job["spec"]["schedule"] = "*/5 * * * *".into();
+        let limits = &mut job["spec"]["jobTemplate"]["spec"];
+        (limits["backoffLimit"], limits["activeDeadlineSeconds"]) = (1.into(), 1800.into());
+        objects.push(job);
+    }
     let documents: String =
         objects.iter().map(|object| format!("---\n{}", yaml::write(object, scalar))).collect();
     format!("# Rendered by dag-render: change the document, not this file.\n{documents}")

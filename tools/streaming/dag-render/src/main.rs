@@ -1,6 +1,6 @@
 //! Renders a pipeline for Airflow, Kubernetes or systemd.
 //!
-//! By default, it creates one Python file for Airflow 3. The DAG has a task for each source,
+//! By default, it creates one Python file for Airflow 3. The DAG has a task for each capture, source,
 //! window step and sink, and for the checks before and after. A task runs after those that write its topics.
 //! The same document always gives the same file.
 //!
@@ -39,8 +39,8 @@
 //! # Nothing lost
 //! If a program of a source fails, the next try repeats its rows, and they are in the topic once. The same
 //! holds for key-value stores; to write everything there again, remove the task's `.state` file in the
-//! `--state` folder. Change capture never ends, so it is not part of the DAG: run it as a service. The check
-//! of a lake fails until the lake has its first file. Change records are applied by key-value stores, by
+//! `--state` folder. A source with `mode: cdc` is not part of the DAG: use a capture, or run it as a service.
+//! Change records are applied by key-value stores, by
 //! warehouses with `mode: merge`, and by Iceberg lakes with a `key`. You get a message if another step reads columns
 //! from them, since its task will fail, or if their topic has several partitions and no key.
 //!
@@ -50,8 +50,9 @@
 //! `BAREPLANE_PLATFORM` on the workers.
 //!
 //! # Maintenance
-//! `compact.NAME` compacts a lake and expires its files once a day. It is skipped in later runs, by the Airflow variable
-//! `bareplane.PIPELINE.compact.NAME`. A lake with `retain` also gets `expire.NAME` in each run. Both follow the lake's
+//! `compact.NAME` compacts a lake once a day, and expires its files; those of Iceberg tables only with `retain`.
+//! It is skipped in later runs, by the Airflow variable
+//! `bareplane.PIPELINE.compact.NAME`. A lake with `retain` and `from` also gets `expire.NAME` in each run. Both follow the lake's
 //! check and its warehouses. With limits in `watch`, `check.lag` checks lag and freshness.
 //!
 //! # On the workers
@@ -78,7 +79,8 @@
 //!
 //! On Kubernetes, each step is a Deployment, sized by the document's `workloads`. A pod is ready once its command has made
 //! progress, and is restarted after `schedule.timeout` without any; Spark has no probes. The Service `PIPELINE-check-lag`
-//! has the metrics of kafka-lag(1). The manifest can be an add-on of the platform, or a file for Argo CD.
+//! has the metrics of kafka-lag(1). With a capture, the `CronJob` `PIPELINE-check-health` fails while that finds a problem.
+//! The manifest can be an add-on of the platform, or a file for Argo CD.
 //!
 //! With systemd, `bareplane-PIPELINE.target` starts one process for each step, as the user bareplane. Variables come from
 //! /etc/bareplane/PIPELINE.env. Relative paths start at `--state`, where each step keeps its metrics in `STEP.prom`. The
@@ -205,6 +207,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             "{} captures changes and never ends, so it cannot be a task; run it as a service",
             source.name
         ));
+    }
+    for sink in pipeline
+        .sinks
+        .iter()
+        .filter(|sink| matches!(sink, pipeline::Sink::Lake(lake) if steps::keeps_snapshots(lake)))
+    {
+        cli::warn_with_hint(
+            format!("{} keeps its old snapshots and their files", sink.name()),
+            "`retain: 7d` expires them after a week",
+        );
     }
     let warnings = pipeline.warnings().into_iter().chain(pipeline.change_conflicts());
     for pipeline::Warning { path, message, hint, .. } in warnings {

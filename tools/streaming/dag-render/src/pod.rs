@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::{Context, Error, Input};
-use pipeline::{Engine, Pipeline, Size, Workload};
+use pipeline::{Engine, Pipeline, Pods, Size, Workload};
 use serde_json::{Value, json};
 
 use crate::Args;
@@ -80,9 +80,10 @@ impl Site {
 
     /// Returns the name of a task's objects. It gets a hash if it is too long, or if another task could have it.
     pub(crate) fn object_name(&self, id: &str) -> String {
-        let Pipeline { name: pipeline, sources, windows, sinks, .. } = &self.pipeline;
+        let Pipeline { name: pipeline, captures, sources, windows, sinks, .. } = &self.pipeline;
         let label = id.replacen('.', "-", 1);
         let mut steps = (sources.iter().map(|step| &*step.name))
+            .chain(captures.iter().map(|step| &*step.name))
             .chain(windows.iter().map(|step| &*step.name))
             .chain(sinks.iter().map(pipeline::Sink::name));
         let name = format!("{pipeline}-{label}");
@@ -239,6 +240,7 @@ impl Site {
                 "volumes": volumes.collect::<Value>(),
             },
         });
+        add_pod_settings(&self.pipeline.pods, &mut pod["spec"]);
         if !preparations.is_empty() {
             let containers = (1..)
                 .zip(&preparations)
@@ -252,6 +254,23 @@ impl Site {
                 json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
         }
         pod
+    }
+}
+
+fn add_pod_settings(
+    Pods { service_account, pull_secrets, node_selector, tolerations }: &Pods,
+    spec: &mut Value,
+) {
+    let settings = [
+        ("serviceAccountName", json!(service_account)),
+        ("imagePullSecrets", pull_secrets.iter().map(|name| json!({"name": name})).collect()),
+        ("nodeSelector", json!(node_selector)),
+        ("tolerations", tolerations.iter().map(|key| json!({"key": key, "operator": "Exists"})).collect()),
+    ];
+    for (field, value) in
+        settings.into_iter().filter(|(_, value)| ![json!(null), json!([]), json!({})].contains(value))
+    {
+        spec[field] = value;
     }
 }
 

@@ -96,14 +96,28 @@ impl References {
                         .filter(|source| source.from == *name)
                         .map(|source| source.name.clone()),
                 );
+                self.data_steps.extend(
+                    pipeline
+                        .captures
+                        .iter()
+                        .filter(|capture| capture.from == *name)
+                        .map(|capture| capture.name.clone()),
+                );
             }
             self.url(&mut database.url);
         }
-        for source in &mut pipeline.sources {
-            for rule in &mut source.clean {
+        let captured = pipeline
+            .captures
+            .iter_mut()
+            .flat_map(|capture| capture.rules.values_mut())
+            .map(|rules| (&mut rules.clean, SourceEngine::Native));
+        for (rules, engine) in
+            pipeline.sources.iter_mut().map(|source| (&mut source.clean, source.engine)).chain(captured)
+        {
+            for rule in rules {
                 match rule {
                     Rule::Hash(hash) => self.secret(&mut hash.key),
-                    Rule::Schema(path) if source.engine == SourceEngine::Native => {
+                    Rule::Schema(path) if engine == SourceEngine::Native => {
                         *path = place(&mut self.schemas, CONFIG_DIR, path);
                     }
                     _ => {}

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use pipeline::{Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, ValueFormat, Windows};
+use pipeline::{
+    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, TableFormat, ValueFormat, Windows,
+};
 
 /// The paths that tasks use where they run.
 #[derive(Clone, Copy)]
@@ -100,6 +102,7 @@ impl Planner<'_> {
             steps.push(new_step("check.topics", "", self.command("kafka-topics check"), vec![]));
         }
         steps.extend(self.nifi_steps());
+        steps.extend(self.pipeline.captures.iter().map(|capture| self.capture_step(capture)));
         steps.extend(
             self.sources()
                 .filter(|source| source.engine == SourceEngine::Native)
@@ -147,8 +150,12 @@ impl Planner<'_> {
     fn writers(&self, topics: &[String]) -> Vec<String> {
         let sources = self.sources().map(|source| (&source.to, &source.name));
         let writers = sources.chain(self.pipeline.windows.iter().map(|windows| (&windows.to, &windows.name)));
-        let ids: BTreeSet<_> =
+        let mut ids: BTreeSet<_> =
             writers.filter(|(topic, _)| topics.contains(topic)).map(|(_, id)| id.clone()).collect();
+        // A topic without another writer may be that of a captured table.
+        if ids.len() < topics.len() {
+            ids.extend(self.pipeline.captures.iter().map(|capture| capture.name.clone()));
+        }
         if ids.is_empty() { vec!["check.topics".to_owned()] } else { ids.into_iter().collect() }
     }
 
@@ -209,6 +216,16 @@ impl Planner<'_> {
         steps.map(|step| Step { retries_any_failure: true, ..step }).collect()
     }
 
+    fn capture_step(&self, Capture { name, .. }: &Capture) -> Step {
+        let command = [self.step_command("db-capture run", name), self.in_dag(argv("--until now", []))];
+        new_step(name, name, command.concat(), self.writers(&[]))
+    }
+
+    /// Returns the option with which a sink keeps its bad rows, if the document asks for that.
+    fn reject_option(&self, id: &str, is_wanted: bool) -> Argv {
+        if is_wanted { argv("--reject", [&self.state_file(id, "rejected")]) } else { Vec::new() }
+    }
+
     /// Returns the task that extracts a table, cleans its rows and publishes them to its topic.
     fn source_step(&self, source: &Source) -> Step {
         let (name, topic) = (&source.name, &self.pipeline.topics[&source.to]);
@@ -246,7 +263,7 @@ impl Planner<'_> {
             // Without `--txn-id`, each replica chooses its own.
             [
                 self.step_command("stream-agg", name),
-                argv("--kafka", []),
+                argv(if windows.skip_changes { "--kafka --on-change skip" } else { "--kafka" }, []),
                 self.in_dag(argv("--until end --txn-id", [&group])),
             ]
             .concat()
@@ -264,7 +281,13 @@ impl Planner<'_> {
 
     fn sink_steps(&self, sink: &Sink) -> Vec<Step> {
         let (name, group) = (sink.name(), self.pipeline.sink_group(sink));
-        let key_value_step = |topic: &String| {
+        if let Some(capture) = sink.capture() {
+            let words =
+                if matches!(sink, Sink::Lake(_)) { "lake-sink --in topics" } else { "warehouse-load apply" };
+            let command = [self.step_command(words, name), self.in_dag(argv("--until end", []))];
+            return vec![new_step(name, name, command.concat(), vec![capture.to_owned()])];
+        }
+        let key_value_step = |topic: &String, reject: bool| {
             let id = if sink.topics().len() == 1 {
                 name.to_owned()
             } else {
@@ -274,10 +297,14 @@ impl Planner<'_> {
                 if self.is_continuous { argv("--group", [&group]) } else { argv("--until end", []) };
             let reader =
                 [self.command("kafka-relay"), progress, argv("--from", [&format!("topic:{topic}")])].concat();
-            let command =
-                self.checkpointed_pipe(reader, &id, &[self.step_command("nosql-put --messages", name)]);
+            let command = self.checkpointed_pipe(
+                reader,
+                &id,
+                &[[self.step_command("nosql-put --messages", name), self.reject_option(&id, reject)]
+                    .concat()],
+            );
             Step {
-                has_state: !self.is_continuous,
+                has_state: !self.is_continuous || reject,
                 ..new_step(&id, name, command, self.writers(std::slice::from_ref(topic)))
             }
         };
@@ -287,26 +314,37 @@ impl Planner<'_> {
                     self.step_command("lake-sink", name),
                     argv("--in topics --group", [&group]),
                     self.in_dag(argv("--until end", [])),
+                    self.reject_option(name, lake.reject),
                 ];
-                vec![new_step(name, name, command.concat(), self.writers(&lake.from))]
+                vec![Step {
+                    has_state: lake.reject,
+                    ..new_step(name, name, command.concat(), self.writers(&lake.from))
+                }]
             }
-            Sink::Nosql(nosql) => nosql.from.iter().map(key_value_step).collect(),
+            Sink::Nosql(nosql) => {
+                nosql.from.iter().map(|topic| key_value_step(topic, nosql.reject)).collect()
+            }
             Sink::Warehouse(warehouse) => {
                 let step = new_step(
                     name,
                     name,
-                    self.step_command("warehouse-load apply", name),
+                    [
+                        self.step_command("warehouse-load apply", name),
+                        self.reject_option(name, warehouse.reject),
+                    ]
+                    .concat(),
                     vec![warehouse.from.clone()],
                 );
-                vec![Step { cadence: Cadence::Every(MINUTE), ..step }]
+                vec![Step { cadence: Cadence::Every(MINUTE), has_state: warehouse.reject, ..step }]
             }
         }
     }
 
     /// Returns the check of lag and freshness, which follows all other tasks.
     fn lag_step(&self, steps: &[Step]) -> Option<Step> {
-        let Pipeline { watch, windows, sinks, .. } = self.pipeline;
-        let is_wanted = self.is_continuous || watch.lag_max.is_some() || watch.freshness.is_some();
+        let Pipeline { watch, captures, windows, sinks, .. } = self.pipeline;
+        let is_wanted =
+            self.is_continuous || watch.lag_max.is_some() || watch.freshness.or(watch.age_max).is_some();
         let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
         let step = new_step(
             "check.lag",
@@ -314,7 +352,7 @@ impl Planner<'_> {
             self.command("kafka-lag"),
             leaves.map(|step| step.id.clone()).collect(),
         );
-        (is_wanted && !(windows.is_empty() && sinks.is_empty()))
+        (is_wanted && !(windows.is_empty() && sinks.is_empty()) || !captures.is_empty())
             .then_some(Step { cadence: Cadence::Every(MINUTE), ..step })
     }
 
@@ -324,19 +362,30 @@ impl Planner<'_> {
         let task = |verb: &str, words: &str, upstream| {
             new_step(&format!("{verb}.{name}"), name, self.step_command(words, name), upstream)
         };
+        let words =
+            if keeps_snapshots(lake) { "lake-sink --compact" } else { "lake-sink --compact --expire" };
+        if self.is_continuous && lake.capture.is_some() {
+            let script = [words, "lake-sink --check"]
+                .map(|words| shell_pipe(&[self.step_command(words, name)]))
+                .join(" && ");
+            let step = new_step(&format!("maintain.{name}"), name, argv("sh -c", [&script]), Vec::new());
+            return steps.push(Step { cadence: Cadence::Daily, ..step });
+        }
         let cadence = if self.is_continuous { Cadence::Daily } else { Cadence::Always };
         steps.push(Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) });
         let readers = steps.iter().filter(|step| step.id != "check.lag" && step.upstream.contains(name));
         let mut upstream = readers.map(|step| step.id.clone()).collect();
-        if lake.retain.is_some() && !self.is_continuous {
+        if lake.retain.is_some() && lake.capture.is_none() && !self.is_continuous {
             steps.push(task("expire", "lake-sink --expire", upstream));
             upstream = vec![format!("expire.{name}")];
         }
-        steps.push(Step {
-            cadence: Cadence::Daily,
-            ..task("compact", "lake-sink --compact --expire", upstream)
-        });
+        steps.push(Step { cadence: Cadence::Daily, ..task("compact", words, upstream) });
     }
+}
+
+/// Whether a lake has Iceberg snapshots that nobody has asked to expire.
+pub(crate) fn keeps_snapshots(lake: &pipeline::Lake) -> bool {
+    lake.format == TableFormat::Iceberg && lake.retain.is_none()
 }
 
 /// Truncates an ID that is too long, and appends a hash to keep it unique.

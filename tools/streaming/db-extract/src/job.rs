@@ -17,6 +17,8 @@ pub(crate) struct Job {
     pub(crate) overlap: Span,
     /// The replication slot, publication and limits for `--mode cdc`.
     pub(crate) capture: CdcOptions,
+    /// The source's `resnapshot` in the document.
+    pub(crate) resnapshot: Option<String>,
 }
 
 /// The settings that either the arguments or the pipeline document provide.
@@ -30,6 +32,8 @@ struct JobSpec {
     publication: Option<String>,
     server_id: Option<u32>,
     accept_gaps: bool,
+    accept_schema: bool,
+    resnapshot: Option<String>,
 }
 
 impl Job {
@@ -81,14 +85,14 @@ impl Job {
             columns: Vec::new(),
             key: None,
             has_delivered_rows: false,
-            accept_schema: args.accept_schema,
+            accept_schema: args.accept_schema || spec.accept_schema,
             accept_gaps: spec.accept_gaps,
             until_now: args.until.is_some(),
             heartbeat: args.heartbeat.into(),
             max_slot_bytes: args.max_slot_bytes.map(|size| size.bytes),
         };
         let query = ReadOptions { batch_rows: args.batch.min(args.rate.unwrap_or(u32::MAX)), ..query };
-        Ok(Self { url, password, query, mode, overlap, capture })
+        Ok(Self { url, password, query, mode, overlap, capture, resnapshot: spec.resnapshot })
     }
 
     /// Returns the context that prefixes error messages.
@@ -144,6 +148,8 @@ fn spec_from_args(args: &Args) -> JobSpec {
         publication: args.publication.clone(),
         server_id: args.server_id,
         accept_gaps: args.accept_gaps,
+        accept_schema: false,
+        resnapshot: None,
     }
 }
 
@@ -178,5 +184,7 @@ fn spec_from_document(document: &cli::Input, step: &str) -> cli::Result<JobSpec>
         publication: source.publication,
         server_id: source.server_id,
         accept_gaps: source.accept_gaps,
+        accept_schema: source.accept_schema,
+        resnapshot: source.resnapshot,
     })
 }

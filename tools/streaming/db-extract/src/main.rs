@@ -369,7 +369,8 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
     let mut counts = run::Counts::default();
-    let extract_result = run::run(&job, args, out, &mut counts);
+    let extract_result = run::run(&job, args, out, &mut counts)
+        .map_err(|error| if args.pipeline.is_some() { with_document_keys(error) } else { error });
     cli::verbose(counts.to_string());
     let metrics_written = args.metrics.write(&counts.metrics());
     let answer = extract_result.and_then(|answer| metrics_written.map(|()| answer))?;
@@ -377,4 +378,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cli::warn(format!("{}: rows whose {column} is null were not read", job.query.table));
     }
     Ok(if counts.null_cursor_column.is_some() { Answer::No } else { answer })
+}
+
+/// Names the keys of a source in place of the options in a hint, since a rendered task takes no options.
+fn with_document_keys(error: cli::Error) -> cli::Error {
+    let keys = [
+        ("--accept-schema", "`accept_schema: true`"),
+        ("--accept-gaps", "`accept_gaps: true`"),
+        ("--resnapshot", "a new value of `resnapshot`"),
+    ];
+    let Some(hint) = error.hint_text().map(str::to_owned) else { return error };
+    error.hint(keys.iter().fold(hint, |hint, (option, key)| hint.replace(option, key)))
 }

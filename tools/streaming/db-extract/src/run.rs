@@ -62,7 +62,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
     if let Some(form) = args.describe {
-        return columns::describe(job, form, wait_policy(&stop), out);
+        return columns::describe(job, form, WaitPolicy::until_stop(&stop), out);
     }
     let (state, saved_checkpoint) = match &args.state {
         Some(path) => {
@@ -77,11 +77,14 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         let reason = format!("it belongs to the {}, not to the {}", checkpoint.of, job.description());
         return Err(Error::invalid("continuing from the state", reason).hint("remove it to start over"));
     }
-    let checkpoint = if args.resnapshot { without_position(checkpoint) } else { checkpoint };
+    let should_resnapshot =
+        args.resnapshot || job.resnapshot.is_some() && job.resnapshot != checkpoint.resnapshot;
+    let mut checkpoint = if should_resnapshot { without_position(checkpoint) } else { checkpoint };
+    checkpoint.resnapshot.clone_from(&job.resnapshot);
     let out_file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
     let into_spool = match &state {
         Some(state) => {
-            let into = args.into.clone().accepting_gaps(args.resnapshot || job.capture.accept_gaps);
+            let into = args.into.clone().accepting_gaps(should_resnapshot || job.capture.accept_gaps);
             into.open(&state.path, &state.lock, &checkpoint, &stop)?
         }
         None => None,
@@ -147,16 +150,6 @@ fn without_position(mut checkpoint: Checkpoint) -> Checkpoint {
 fn remember_key(checkpoint: &mut Checkpoint, new_key: &[String]) {
     let key = checkpoint.key.clone().filter(|key| !key.is_empty() && !database::is_same_key(key, new_key));
     checkpoint.former_keys.extend(key.filter(|key| !checkpoint.former_keys.contains(key)));
-}
-
-/// Returns the check that cancels a wait for the database on a signal or at the deadline.
-fn wait_policy(stop: &Arc<StopSignal>) -> WaitPolicy {
-    let stop = Arc::clone(stop);
-    WaitPolicy::until(move || match (stop.is_requested(), stop.is_timed_out()) {
-        (false, _) => None,
-        (true, false) => Some("interrupted"),
-        (true, true) => Some("deadline"),
-    })
 }
 
 fn open_reader(
@@ -228,9 +221,9 @@ impl Extractor<'_> {
         let context = self.context.clone();
         let mut reader = with_hint(
             &context,
-            open_reader(job, &self.checkpoint, self.state.is_some(), wait_policy(&self.stop)),
+            open_reader(job, &self.checkpoint, self.state.is_some(), WaitPolicy::until_stop(&self.stop)),
         )?;
-        check_schema(&self.checkpoint, &reader, self.args.accept_schema)?;
+        check_schema(&self.checkpoint, &reader, job.capture.accept_schema)?;
         if self.state.is_some() && !reader.is_ordered() {
             let reason = "no unique columns: an interrupted read could not continue";
             return Err(Error::invalid(context, reason)
@@ -365,7 +358,7 @@ impl Extractor<'_> {
     /// Delivers the existing rows and then the changes, until a signal arrives or `--until now` is reached.
     fn capture_changes(&mut self, job: &Job) -> cli::Result {
         let context = self.context.clone();
-        let query = ReadOptions { wait_policy: wait_policy(&self.stop), ..job.query.clone() };
+        let query = ReadOptions { wait_policy: WaitPolicy::until_stop(&self.stop), ..job.query.clone() };
         let cdc_options = CdcOptions {
             resume_from: self.checkpoint.log.clone(),
             columns: self.checkpoint.columns.clone(),

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use exposition::{Format, MetricsPage};
+use records::Finding;
 use streaming_records::Lag;
 
 use crate::query::Measurement;
@@ -20,18 +21,26 @@ impl Exporter {
     }
 
     /// Replaces the page. `measurement` is `None` after a failed check.
-    pub(crate) fn publish(&self, measurement: Option<&Measurement>, is_alarm: bool) {
+    pub(crate) fn publish(&self, measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = render(measurement, is_alarm);
     }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-fn render(measurement: Option<&Measurement>, is_alarm: bool) -> String {
+fn render(measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) -> String {
     let mut page = MetricsPage::new(Format::Prometheus);
     let flag = |is_set: bool| [(Vec::<(&str, &str)>::new(), f64::from(is_set))];
     page.add_family("kafka_lag_up", "Whether the last check succeeded.", flag(measurement.is_some()));
-    let Some(Measurement { records, newest_ages }) = measurement else { return page.finish() };
+    let Some((Measurement { records, newest_ages }, findings)) = measurement else { return page.finish() };
     page.add_family("kafka_lag_alarm", "Whether a limit is exceeded, or messages were lost.", flag(is_alarm));
+    let mut problems = BTreeMap::new();
+    for finding in findings {
+        problems.insert(
+            [("check", finding.check.clone()), ("target", finding.target.clone())],
+            f64::from(finding.is_failing()),
+        );
+    }
+    page.add_family("kafka_lag_finding", "1 if a check of a capture fails, 0 if it warns.", problems);
     let series = |value: fn(&Lag) -> f64| {
         records.iter().map(move |lag| {
             (

@@ -39,13 +39,26 @@
 //! - `--watch`: repeat the check, until a limit has been exceeded (status 1) or a signal arrives (status 0)
 //!
 //! With `--pipeline`, the groups are those of the document's steps (`PIPELINE.STEP`), and the limits are
-//! `watch.lag_max`, `watch.lag_for` and `watch.freshness`. Options override them. The groups of sinks and of
+//! `watch.lag_max`, `watch.lag_for`, `watch.age_max` and `watch.freshness`.
+//! Options override them. The groups of sinks and of
 //! Spark (`PIPELINE.STEP.spark`) count once they have offsets. Freshness does not apply to results that only these read.
+//!
+//! # Captures
+//!
+//! For the captures of a pipeline and their sinks, it also prints findings, each with its remedy. One that fails gives
+//! status 1 at once. An empty or idle table is healthy.
+//!
+//! - `step-silent`: a step has made no progress for `watch.lag_for`; it has the step's last error
+//! - `sink-stuck`: a message has waited that long, beyond the sink's commit interval
+//! - `slot-size`: the slot retains more log than `watch.slot_max`
+//! - `table-stopped`, `table-rejects`, `copy-incomplete`: a table or one of its copies
+//! - `table-copying`, `table-limit`: warnings, for a snapshot under way, and a table that is dropped or not in the log
 //!
 //! # Metrics
 //!
 //! With `--listen`, only a signal ends the run. Alert on `kafka_lag_alarm`, which is 1 where the status would be, and on
-//! `kafka_lag_up`. The others are `kafka_lag_messages`, `kafka_lag_age_seconds`, `kafka_lag_freshness_seconds` and
+//! `kafka_lag_up`. The others are `kafka_lag_finding`,
+//! `kafka_lag_messages`, `kafka_lag_age_seconds`, `kafka_lag_freshness_seconds` and
 //! `kafka_lag_offsets_total`, whose rate is the throughput of a topic.
 //!
 //! # Exit status
@@ -62,6 +75,7 @@
 
 // `Monitor` runs the checks. For each one, `LagQuery` (in `query`) fetches offsets and message times from the
 // brokers and returns `Lag` records, and `evaluate` compares them with the `Limits`.
+mod captures;
 mod evaluate;
 mod exporter;
 mod query;
@@ -77,6 +91,7 @@ use kafka_options::BrokerArgs;
 use pipeline::{Engine, Pipeline, Sink};
 use process::StopSignal;
 
+use crate::captures::Captures;
 use crate::evaluate::Limits;
 use crate::exporter::Exporter;
 use crate::query::LagQuery;
@@ -132,16 +147,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let watch_settings = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();
     let limits = Limits {
         max_lag: args.max.or(watch_settings.lag_max),
-        max_age: args.max_age.map(Duration::from),
+        max_age: args.max_age.map(Duration::from).or(watch_settings.age_max.map(Duration::from)),
         freshness: args.freshness.map(Duration::from).or(watch_settings.freshness.map(Duration::from)),
     };
     let is_max_from_document = limits.max_lag.is_some() && args.max.is_none();
     let hold_duration = args.lasting.map(Duration::from);
     let hold_duration =
         hold_duration.or(is_max_from_document.then_some(watch_settings.lag_for.into())).unwrap_or_default();
-    let mut query = match document.filter(|_| args.groups.is_empty() && !args.all) {
-        Some(document) => pipeline_query(&document, args.step.as_deref())?,
-        None => LagQuery { groups: args.groups.clone(), ..LagQuery::default() },
+    let document = document.filter(|_| args.groups.is_empty() && !args.all);
+    let mut query = match &document {
+        Some(document) => pipeline_query(document, args.step.as_deref())?,
+        None => LagQuery { groups: args.groups.clone(), is_for_all_groups: args.all, ..LagQuery::default() },
     };
     query.topics.clone_from(&args.topics);
     query.include_newest_age |= limits.freshness.is_some() || args.listen.is_some();
@@ -152,6 +168,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let connection = connection.with_stop_check(move || stop_signal.is_requested());
     let monitor = Monitor {
         query,
+        captures: document.zip(args.pipeline.as_ref()).map(|(pipeline, path)| Captures {
+            pipeline,
+            path: path.to_string(),
+            step: args.step.clone(),
+        }),
         exporter,
         limits,
         hold_duration,
@@ -167,7 +188,7 @@ fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQue
         let (group, is_native) = (document.consumer_group(window), window.engine == Engine::Native);
         (&*window.name, if is_native { group } else { format!("{group}.spark") }, is_native)
     });
-    let sinks = document.sinks.iter().filter(|sink| !sink.topics().is_empty());
+    let sinks = document.sinks.iter().filter(|sink| !sink.topics().is_empty() || sink.capture().is_some());
     let readers: Vec<_> =
         windows.chain(sinks.map(|sink| (sink.name(), document.sink_group(sink), false))).collect();
     let mut query = LagQuery { include_newest_age: true, ..LagQuery::default() };
@@ -189,7 +210,10 @@ fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQue
         };
         query.fresh_topics = inputs.filter(|topic| !is_result(topic)).cloned().collect();
     }
-    if query.is_for_all_groups() {
+    if query.groups.is_empty()
+        && query.optional_groups.is_empty()
+        && !document.captures.iter().any(|capture| step.is_none_or(|name| name == capture.name))
+    {
         let names: Vec<_> = readers.iter().map(|reader| reader.0).collect();
         let hint = if names.is_empty() {
             "--group NAME".to_owned()
@@ -208,6 +232,7 @@ fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQue
 /// Checks the lag once, or repeatedly with `--watch` or `--for`.
 struct Monitor {
     query: LagQuery,
+    captures: Option<Captures>,
     exporter: Option<Exporter>,
     limits: Limits,
     /// The time for which a limit must stay exceeded before it is reported.
@@ -244,18 +269,21 @@ impl Monitor {
             let records = &measurement.records;
             records.iter().filter(|_| self.exporter.is_none()).try_for_each(|record| out.emit(record))?;
             out.flush()?;
-            let loss_warnings = evaluate::data_loss_warnings(records);
+            let findings = self.capture_findings(connection, records)?;
+            out.emit_findings(findings.iter().filter(|_| self.exporter.is_none()))?;
+            let mut alarms = evaluate::data_loss_warnings(records);
+            alarms.extend(findings.iter().filter(|finding| finding.is_failing()).map(captures::summary));
             let violations = evaluate::limit_violations(&measurement, self.limits);
             let started_at = *exceeded_since.get_or_insert_with(Instant::now);
             if violations.is_empty() {
                 exceeded_since = None;
             }
             let has_persisted = !violations.is_empty() && started_at.elapsed() >= self.hold_duration;
-            let is_alarm = has_persisted || !loss_warnings.is_empty();
+            let is_alarm = has_persisted || !alarms.is_empty();
             if let Some(exporter) = &self.exporter {
-                exporter.publish(Some(&measurement), is_alarm);
+                exporter.publish(Some((&measurement, &findings)), is_alarm);
             } else if is_alarm {
-                loss_warnings.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
+                alarms.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
                 return Ok(Answer::No);
             }
             if violations.is_empty() && self.watch_interval.is_none() {
@@ -272,6 +300,20 @@ impl Monitor {
             if self.wait_for_next_check(out) {
                 return self.interrupted_result();
             }
+        }
+    }
+
+    /// The exporter goes on if the state cannot be read, with that as its finding.
+    fn capture_findings(
+        &self,
+        connection: &Connection,
+        lags: &[streaming_records::Lag],
+    ) -> cli::Result<Vec<records::Finding>> {
+        match self.captures.as_ref().map_or(Ok(Vec::new()), |captures| captures.findings(connection, lags)) {
+            Err(error) if self.exporter.is_some() => {
+                Ok(vec![captures::STUCK.unknown("captures", &error.to_string())])
+            }
+            result => result,
         }
     }
 

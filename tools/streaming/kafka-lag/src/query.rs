@@ -12,6 +12,7 @@ use crate::evaluate::{PartitionOffsets, Probe, compute_lag};
 /// The consumer groups and topics whose lag is requested.
 #[derive(Default)]
 pub(crate) struct LagQuery {
+    pub(crate) is_for_all_groups: bool,
     /// The groups to check, which must exist.
     pub(crate) groups: Vec<String>,
     /// The groups to check if they have offsets.
@@ -50,10 +51,6 @@ const LOOKBACK_OFFSETS: [i64; 3] = [16, 1024, 1 << 16];
 const CONCURRENT_GROUPS: usize = 8;
 
 impl LagQuery {
-    pub(crate) fn is_for_all_groups(&self) -> bool {
-        self.groups.is_empty() && self.optional_groups.is_empty()
-    }
-
     /// Returns a record for each group and partition, retrying transient errors.
     pub(crate) fn fetch(&self, connection: &Connection) -> Result<Measurement> {
         with_retries(connection, || self.fetch_once(connection))
@@ -69,7 +66,7 @@ impl LagQuery {
             partitions.extend(cluster.wait_for_topic(name)?.topic_partitions());
         }
         let groups = match self.groups.as_slice() {
-            [] if self.is_for_all_groups() => {
+            [] if self.is_for_all_groups => {
                 let names = cluster.groups()?.into_iter().map(|group| group.name);
                 names.filter(|name| !name.starts_with(kafka::BATCH_GROUP_PREFIX)).collect()
             }

@@ -2,10 +2,30 @@
 
 use cli::{Context, Error, Out};
 use lake::{Inconsistency, Lake};
+use lake_options::OpenLake;
 use records::{Finding, Severity, Status};
 
+use crate::job::Job;
+use crate::{Args, iceberg};
+
+/// Checks a lake of either format. That of a step need not exist before its topics have had a message.
+pub(crate) fn check_lake(job: &Job, lake: OpenLake, args: &Args, out: &mut Out) -> cli::Result {
+    let result = match lake {
+        OpenLake::Parquet(lake) => check(&lake, &job.location.to_string(), out),
+        OpenLake::Iceberg(catalog) => iceberg::maintain::check(job, &catalog, args, out),
+    };
+    #[cfg(not(minimal_build))]
+    if result.as_ref().is_err_and(|error| error.status() == 2)
+        && crate::topics::are_unused(job, args) == Some(true)
+    {
+        cli::info("nothing to check: the step's topics have had no message yet");
+        return Ok(cli::Answer::Yes);
+    }
+    result
+}
+
 /// Checks the lake and prints its findings. The answer is no if any of them fails.
-pub(crate) fn check(lake: &Lake, url: &str, out: &mut Out) -> cli::Result {
+fn check(lake: &Lake, url: &str, out: &mut Out) -> cli::Result {
     let report = lake.check().context(format!("checking the lake {url}"))?;
     if report.commits == 0 && report.inconsistencies.is_empty() {
         return Err(Error::invalid(format!("checking the lake {url}"), "none found"));

@@ -7,7 +7,7 @@ use cli::{Context, Error};
 use lake::Schema;
 use lake_options::Location;
 use message::change::PlainRowGuard;
-use pipeline::{Kafka, Partition, PartitionSource, Roll, Span, TableFormat};
+use pipeline::{Kafka, Partition, PartitionSource, Pipeline, Roll, Sink, Span, TableFormat};
 use streaming_records::SourceColumns;
 
 use crate::Args;
@@ -28,6 +28,9 @@ pub(crate) struct Job {
     pub(crate) topics: Vec<String>,
     pub(crate) kafka: Option<Kafka>,
     pub(crate) schema: Option<Schema>,
+    /// The document and the step, if that copies a capture.
+    pub(crate) capture: Option<(Pipeline, Sink)>,
+    pub(crate) accepts_gaps: bool,
 }
 
 /// The source of rows (`--in`).
@@ -129,10 +132,10 @@ impl FromStr for Source {
 
 impl Job {
     pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
-        let (location, step, kafka) =
+        let (location, step, pipeline) =
             if let Some((file, step)) = args.pipeline.as_ref().zip(args.step.as_ref()) {
                 let (location, step, pipeline) = lake_options::read_step(file, step)?;
-                (location, step, pipeline.kafka)
+                (location, step, Some(pipeline))
             } else {
                 let mut location = args.catalog.location(args.url.clone());
                 location.format = args.table_format.map(TableFormatArg::format);
@@ -143,9 +146,14 @@ impl Job {
                 };
                 (location, step, None)
             };
-        let pipeline::Lake { partition: partition_dirs, roll, retain, from: topics, key, .. } = step;
-        let roll =
-            Roll { size: args.roll_bytes.unwrap_or(roll.size), age: args.roll_age.unwrap_or(roll.age) };
+        let roll = Roll {
+            size: args.roll_bytes.unwrap_or(step.roll.size),
+            age: args.roll_age.unwrap_or(step.roll.age),
+        };
+        let kafka = pipeline.as_ref().and_then(|pipeline| pipeline.kafka.clone());
+        let sink =
+            step.capture.is_some().then(|| Sink::Lake(pipeline::Lake { roll: roll.clone(), ..step.clone() }));
+        let pipeline::Lake { partition: partition_dirs, retain, from: topics, key, accept_gaps, .. } = step;
         let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
         let is_line_input =
             !args.check && !args.compact && !args.expire && matches!(args.input, RowSource::Input(_));
@@ -158,7 +166,7 @@ impl Job {
         if args.group.is_some() && !matches!(args.input, RowSource::Topics(_)) {
             return Err(Error::invalid("reading arguments", "--group is for reading topics"));
         }
-        if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() {
+        if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() && sink.is_none() {
             return Err(Error::invalid("reading arguments", "--in topics needs a step of a pipeline"));
         }
         if let (RowSource::Topics(input_topics), Some(topic)) = (&args.input, &topic_arg)
@@ -189,6 +197,8 @@ impl Job {
             topic,
             topics,
             kafka,
+            capture: pipeline.zip(sink),
+            accepts_gaps: accept_gaps || args.accept_gap,
             schema,
         })
     }

@@ -62,6 +62,9 @@ pub(crate) trait Loader<'a> {
         Ok(None)
     }
 
+    /// Notes that an open topic has lost messages of a partition from which the lake has none.
+    fn note_missed_start(&mut self, _topic: &str) {}
+
     /// Does the work that follows a regular commit.
     fn after_commit(&mut self) {}
 

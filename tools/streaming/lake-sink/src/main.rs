@@ -180,6 +180,15 @@
 //! with several partitions, a truncate or a change without a message key, if no position tells its order. Equality
 //! deletes of other writers are refused.
 //!
+//! # Captures
+//! A step with `capture` and `--in topics` keeps an Iceberg table for each table of db-capture(1), with its types and
+//! key. Changes are committed after `--roll-age`, and a snapshot replaces all rows in one commit. A table that fails is
+//! named and retried, while the others go on; the status stays 0. A table with the rows of another writer is left
+//! alone. No records are printed.
+//!
+//! `--check` then also fails for a table that is stopped, lacks rows or has rejects. It fails too for any other table
+//! with a key that was created after messages of its topic had expired, unless `--accept-gap` is given.
+//!
 //! # Buckets
 //! Credentials, region and endpoint are found as by the AWS CLI, never in the URL, and sessions are renewed.
 //! Failed requests are retried. A killed run can leave parts of a large file that you cannot see, but pay for:
@@ -199,6 +208,8 @@
 // `Job` holds the validated options. `lines` (a file or pipe) and `topics` (Kafka) pass rows to a `Loader`:
 // that of `parquet` or of `iceberg`. `check` and `maintain` implement `--check`, `--compact` and `--expire`
 // for Parquet lakes.
+#[cfg(not(minimal_build))]
+mod capture;
 mod check;
 mod decode;
 mod iceberg;
@@ -354,9 +365,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(stop.context("catching signals")?);
     let spool_dir = args.place.spool.clone().unwrap_or_else(std::env::temp_dir);
     let access = Access { aws: &args.place.aws, catalog: &args.catalog, spool_dir, stop: &stop };
+    #[cfg(not(minimal_build))]
+    if let Some(step) = job.capture.clone() {
+        return capture::run(job, &step, &access, args, out);
+    }
+    if args.check {
+        return check::check_lake(&job, access.open(&job.location, true)?, args, out);
+    }
     let is_maintenance = args.compact || args.expire;
-    match (access.open(&job.location, args.check)?, &args.input) {
-        (OpenLake::Parquet(lake), _) if args.check => check::check(&lake, &job.location.to_string(), out),
+    match (access.open(&job.location, false)?, &args.input) {
         (OpenLake::Parquet(lake), _) if is_maintenance => maintain::maintain(&job, *lake, args, &stop, out),
         (OpenLake::Parquet(_), input) if !job.key.is_empty() || matches!(input, RowSource::Lake(_)) => {
             Err(Error::invalid("reading arguments", "--key and --in lake:URL need Iceberg tables")
@@ -366,7 +383,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let run = RunState::new(&job, args, &stop, out)?;
             load(&mut ParquetLoader::new(run, *lake, job.topic.is_some()), args, &stop)
         }
-        (OpenLake::Iceberg(catalog), _) if args.check => iceberg::maintain::check(&job, &catalog, args, out),
         (OpenLake::Iceberg(catalog), _) if is_maintenance => {
             iceberg::maintain::maintain(&job, &catalog, args, &stop, out)
         }

@@ -81,6 +81,20 @@ pub(crate) fn load(
     Ok(())
 }
 
+/// Returns whether no topic of the step has ever had a message; `None` if that is unknown.
+pub(crate) fn are_unused(job: &crate::job::Job, args: &Args) -> Option<bool> {
+    let cluster = args
+        .brokers
+        .connection(Some(job.kafka.as_ref()?))
+        .ok()?
+        .timeout(Duration::from_secs(5))
+        .cluster()
+        .ok()?;
+    let partitions: Option<Vec<_>> =
+        job.topics.iter().map(|name| Some(cluster.topic(name).ok()?.topic_partitions())).collect();
+    Some(cluster.end_offsets(&partitions?.concat()).ok()?.values().all(|end| *end == 0))
+}
+
 fn unread_offsets(states: &States) -> BTreeMap<TopicPartition, i64> {
     states
         .iter()
@@ -167,18 +181,20 @@ impl TopicReader<'_> {
                 return Err(recreated_error(context, &evidence));
             }
             let next_offset = match stored_offset {
-                Some(stored_offset) if stored_offset < start_offset && !args.accept_gap => {
+                Some(stored_offset) if stored_offset < start_offset && !loader.run().job.accepts_gaps => {
                     let reason = format!(
                         "{partition}: the offsets {stored_offset} to {} were deleted before they were read",
                         start_offset - 1
                     );
-                    return Err(
-                        Error::invalid(context, reason).hint("use --accept-gap to continue without them")
-                    );
+                    return Err(Error::invalid(context, reason)
+                        .hint("--accept-gap, or `accept_gaps: true` in the step, continues without them"));
                 }
                 Some(stored_offset) => stored_offset.max(start_offset),
                 None => start_offset,
             };
+            if stored_offset.is_none() && start_offset > 0 {
+                loader.note_missed_start(&partition.topic);
+            }
             let end_offset = end_offset.filter(|_| args.until.is_some());
             partition_states
                 .insert(partition, PartitionState { name, next_offset, end_offset, is_at_eof: false });

@@ -3,10 +3,10 @@
 use cli::{Context, Error, Input};
 use database::Url;
 use database_options::UrlText;
-use pipeline::{LoadMode, SecretRef, Sink};
+use pipeline::{LoadMode, Pipeline, SecretRef, Sink};
 
 use crate::redshift::Endpoint;
-use crate::{LoadArgs, Mode};
+use crate::{LoadArgs, Mode, OnEmpty};
 
 /// The validated target and source of a load.
 #[derive(Debug)]
@@ -16,6 +16,7 @@ pub(crate) struct LoadConfig {
     /// The key columns of a merge; empty for an append.
     pub(crate) key_columns: Vec<String>,
     pub(crate) source: RowSource,
+    on_empty: Option<OnEmpty>,
 }
 
 /// The warehouse that holds the target table.
@@ -46,12 +47,12 @@ struct RawConfig {
 }
 
 impl LoadConfig {
-    pub(crate) fn from_args(args: &LoadArgs) -> cli::Result<Self> {
+    pub(crate) fn from_args(args: &LoadArgs, step: Option<Step>) -> cli::Result<Self> {
         let usage_error = |reason: &str| Error::invalid("reading arguments", reason);
         let explicit_input = args.input.clone().map(RowSource::Input);
-        let raw_config = match (&args.pipeline, &args.step) {
-            (Some(document), Some(step)) => from_pipeline(document, step, explicit_input)?,
-            _ => RawConfig {
+        let raw_config = match step {
+            Some(step) => from_pipeline(step, explicit_input)?,
+            None => RawConfig {
                 url: args.url.clone().unwrap_or_default(),
                 password: args.password.clone(),
                 table: args.table.clone().unwrap_or_default(),
@@ -96,17 +97,40 @@ impl LoadConfig {
             let password = password.map(|secret| cli::read_secret(&secret)).transpose()?;
             Warehouse::Postgres { url: Box::new(url), password }
         };
-        Ok(Self { warehouse, table, key_columns, source })
+        let on_empty = step.and_then(|(_, step)| step.on_empty).map(|action| match action {
+            pipeline::OnEmpty::Refill => OnEmpty::Refill,
+            pipeline::OnEmpty::Continue => OnEmpty::Continue,
+        });
+        Ok(Self { warehouse, table, key_columns, source, on_empty: args.on_empty.or(on_empty) })
+    }
+
+    /// Returns whether the loads of an emptied table no longer count. Fails if the user must decide: a later job may
+    /// have taken the rows, and would get them twice.
+    pub(crate) fn forgets_loads(&self) -> cli::Result<bool> {
+        if self.on_empty.is_none()
+            && self.key_columns.is_empty()
+            && matches!(self.source, RowSource::Lake { .. })
+        {
+            return Err(Error::invalid(format!("looking at {}", self.table), "table_replaced: it was emptied after its last load")
+                .hint("--on-empty continue loads only new commits, and --on-empty refill the whole lake; in a pipeline, use on_empty"));
+        }
+        Ok(self.on_empty != Some(OnEmpty::Continue) || !self.key_columns.is_empty())
     }
 }
 
-fn from_pipeline(document: &Input, step: &str, explicit_input: Option<RowSource>) -> cli::Result<RawConfig> {
-    let pipeline = document.parse_document(pipeline::parse)?;
-    let warehouse = pipeline.sink(step, "warehouse", |sink| match sink {
+/// A document, and a sink of it.
+type Step<'a> = (&'a Pipeline, &'a pipeline::Warehouse);
+
+pub(crate) fn find_step<'a>(pipeline: &'a Pipeline, args: &LoadArgs) -> cli::Result<Step<'a>> {
+    let warehouse = pipeline.sink(args.step.as_deref().unwrap_or_default(), "warehouse", |sink| match sink {
         Sink::Warehouse(warehouse) => Some(warehouse),
         _ => None,
     });
-    let warehouse = warehouse.invalid(format!("reading {document}"))?.clone();
+    Ok((pipeline, warehouse.invalid(format!("reading {}", args.pipeline.as_ref().unwrap_or(&Input::Stdin)))?))
+}
+
+fn from_pipeline((pipeline, warehouse): Step, explicit_input: Option<RowSource>) -> cli::Result<RawConfig> {
+    let warehouse = warehouse.clone();
     let lake = pipeline.sinks.iter().find_map(|sink| match sink {
         Sink::Lake(lake) if lake.name == warehouse.from => Some(lake),
         _ => None,

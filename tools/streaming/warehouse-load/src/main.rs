@@ -84,8 +84,10 @@
 //!
 //! # Replaced tables
 //! If the table was dropped, truncated or replaced by an empty one, its loads are removed from the ledger, with a
-//! message, and those of a lake are repeated. A dump and restore, `VACUUM FULL` or `DELETE` of plain rows changes
-//! nothing. Redshift does not show how a table was emptied, so there `DELETE` of all rows counts too.
+//! message, and can be repeated. A run that appends from a lake ends with `table_replaced` instead, since a later job
+//! may have taken the rows: choose `--on-empty continue` or `refill`. A dump and restore, `VACUUM FULL` or `DELETE` of
+//! plain rows changes nothing. Redshift does not show how a table was emptied, so there `DELETE` of all rows counts
+//! too.
 //!
 //! In PostgreSQL, a table that was replaced by one with fewer rows than were inserted, or without the last changes,
 //! is also noticed. With `--mode merge`, its loads are repeated. With `--mode append`, the run ends with
@@ -106,6 +108,16 @@
 //! lake-sink --pipeline pipeline.yaml --step lake --in topics --until end
 //! warehouse-load apply --pipeline pipeline.yaml --step warehouse
 //! ```
+//!
+//! # Captures
+//! A step with `capture` reads the topics of db-capture(1) until a signal arrives, and keeps a PostgreSQL table for
+//! each. It creates and extends them, with the source's key; arrays become `jsonb`, and bytes Base64 text. Changes are
+//! committed every two seconds, with their position in the table `bareplane_copies`. A table that fails is named and
+//! retried, while the others go on; the status stays 0. A table with the rows of another writer is left alone.
+//!
+//! A snapshot replaces the rows in one transaction, during which the other tables wait. Views, indexes and grants stay.
+//! Readers wait only if columns or the key change, and a view on a column keeps its type from changing. A table is
+//! loaded again after it was dropped, truncated, restored or rewritten.
 //!
 //! # Redshift
 //! The URL is `redshift://[USER@]CLUSTER/DATABASE` or `redshift-serverless://WORKGROUP/DATABASE`. Add
@@ -248,6 +260,14 @@ struct LoadArgs {
     /// Ledger table, in the schema of the target table
     #[arg(long, value_name = "NAME", default_value = "bareplane_loads")]
     ledger: String,
+    /// What to do if a table was emptied after a lake's rows were appended to it [default: refuse]
+    #[arg(long, value_name = "ACTION")]
+    on_empty: Option<OnEmpty>,
+    /// Where to stop copying a capture [default: never]
+    #[arg(long, value_name = "POSITION", requires = "pipeline")]
+    until: Option<Until>,
+    #[command(flatten)]
+    platform: platform_options::PlatformArgs,
     /// Never create the table, or add or widen a column
     #[arg(long)]
     fixed_columns: bool,
@@ -272,6 +292,20 @@ enum Mode {
     Merge,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum OnEmpty {
+    /// Load the whole lake again.
+    Refill,
+    /// Load only the new commits.
+    Continue,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Until {
+    /// What the source has published when the run starts.
+    End,
+}
+
 fn parse_load_id(text: &str) -> Result<String, String> {
     let is_valid = (1..=200).contains(&text.len()) && !text.chars().any(char::is_control);
     is_valid
@@ -288,11 +322,24 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Plan(load_args) => (load_args, false),
         Command::Apply(load_args) => (load_args, true),
     };
-    let config = LoadConfig::from_args(load_args)?;
+    let document =
+        load_args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
+    let step = document.as_ref().map(|pipeline| config::find_step(pipeline, load_args)).transpose()?;
     let deadline = load_args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
+    if let Some((pipeline, warehouse)) = step.filter(|(_, warehouse)| warehouse.capture.is_some()) {
+        if !should_apply || load_args.input.is_some() {
+            return Err(cli::Error::invalid(
+                "reading arguments",
+                "this step copies a capture, so it has no plan and no --in",
+            )
+            .hint("kafka-lag shows what waits, and copy-diff what differs"));
+        }
+        return postgres::capture::follow(pipeline, warehouse, load_args, &stop);
+    }
+    let config = LoadConfig::from_args(load_args, step)?;
     let mut load = Load::default();
     let load_result = match &config.warehouse {
         Warehouse::Postgres { url, password } => postgres::load(

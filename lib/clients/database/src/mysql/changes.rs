@@ -9,8 +9,8 @@ mod events;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
+use mysql_async::BinlogStream;
 use mysql_async::binlog::events::TableMapEvent;
-use mysql_async::{BinlogStream, BinlogStreamRequest};
 use streaming_records::{LogPosition, SourceColumns};
 
 use super::connection::Connection;
@@ -313,19 +313,8 @@ impl BinlogSource {
     fn open_binlog(&mut self) -> Result<BinlogStream> {
         self.table_map = None;
         self.has_format_description = false;
-        let request = BinlogStreamRequest::new(self.cdc.server_id);
-        match self.gtids.as_ref().filter(|_| self.seek_end.is_some()) {
-            None => self.connection.open_binlog(self.position.request(self.cdc.server_id)?, ""),
-            Some(gtids @ GtidSet::Mariadb(_)) => {
-                let settings = format!(", @slave_connect_state = '{gtids}', @slave_gtid_strict_mode = 1");
-                self.connection.open_binlog(request, &settings)
-            }
-            Some(gtids) => {
-                let sids =
-                    gtids.to_sids().map_err(|error| Error::invalid(format!("the state's GTIDs: {error}")))?;
-                self.connection.open_binlog(request.with_gtid().with_gtid_set(sids), "")
-            }
-        }
+        let gtids = self.gtids.as_ref().filter(|_| self.seek_end.is_some());
+        resume::open_binlog(&self.connection, self.cdc.server_id, &self.position, gtids)
     }
 
     /// Reads the next changes. If the table's definition stops the stream, the complete transactions before that
@@ -425,9 +414,7 @@ impl BinlogSource {
         if self.seek_end.is_none() {
             return Ok(self.position.file.clone());
         }
-        let files = resume::binlog_files(&mut self.connection)?;
-        let file = files.into_iter().rfind(|file| name_and_checksum.starts_with(file.as_bytes()));
-        file.ok_or_else(|| Error::unavailable("the server sends a log file that it does not list"))
+        resume::find_file(&mut self.connection, name_and_checksum)
     }
 }
 

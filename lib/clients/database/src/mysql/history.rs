@@ -188,7 +188,7 @@ impl History {
     }
 
     /// Returns whether the definition fits the types of a table map. Hash columns follow all others.
-    fn matches(&self, types: &[ColumnType]) -> bool {
+    pub(super) fn matches(&self, types: &[ColumnType]) -> bool {
         let Some(Definition(columns)) = &self.definition else { return false };
         let Some((types, surplus)) = types.split_at_checked(columns.len()) else { return false };
         surplus.iter().all(|logged| self.is_mariadb && *logged == ColumnType::MYSQL_TYPE_LONGLONG)

@@ -17,6 +17,26 @@ pub(super) struct Layout {
 }
 
 impl Layout {
+    /// Writes the start of a change record, up to its `after`. Without rows, it is a truncate.
+    pub(super) fn write_change(
+        &self,
+        [before, after]: [Option<&BinlogRow>; 2],
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
+        let op = match (before, after) {
+            (None, None) => b't',
+            (None, Some(_)) => b'c',
+            (Some(_), None) => b'd',
+            (Some(_), Some(_)) => b'u',
+        };
+        out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
+        out.push(op);
+        out.extend_from_slice(b"\",\"before\":");
+        self.write_row(before, out)?;
+        out.extend_from_slice(b",\"after\":");
+        self.write_row(after, out)
+    }
+
     /// Selects the columns named in `selection`, or all if it is empty. Fails if one cannot be decoded.
     pub(super) fn new(definition: &Definition, selection: &[String], row_length: usize) -> Result<Self> {
         let mut selected = Vec::new();

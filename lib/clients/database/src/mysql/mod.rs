@@ -1,6 +1,7 @@
 //! The `MySQL` and `MariaDB` backend.
 
 mod alter;
+mod capture;
 mod changes;
 mod compression;
 mod connection;
@@ -19,6 +20,7 @@ mod table_map;
 mod transaction;
 mod value;
 
+pub(crate) use capture::Binlog;
 pub(crate) use changes::BinlogSource;
 pub(crate) use table::{Reader, table_names};
 

@@ -1,5 +1,6 @@
 //! Decides where to continue in the binlog: at a file and offset on the same server, by GTID on another.
 
+use mysql_async::{BinlogStream, BinlogStreamRequest};
 use streaming_records::LogPosition;
 
 use super::connection::{Connection, binlog_purged_error};
@@ -106,7 +107,36 @@ impl ServerInfo {
 const OTHER_SERVER_HINT: &str =
     "--resnapshot reads all rows again; with gtid_mode=ON, capture continues after a failover";
 
-pub(super) fn binlog_files(connection: &mut Connection) -> Result<Vec<String>> {
+/// Starts a stream after `gtids`, or else at `position`.
+pub(super) fn open_binlog(
+    connection: &Connection,
+    server_id: u32,
+    position: &BinlogPosition,
+    gtids: Option<&GtidSet>,
+) -> Result<BinlogStream> {
+    let request = BinlogStreamRequest::new(server_id);
+    match gtids {
+        None => connection.open_binlog(position.request(server_id)?, ""),
+        Some(gtids @ GtidSet::Mariadb(_)) => {
+            let settings = format!(", @slave_connect_state = '{gtids}', @slave_gtid_strict_mode = 1");
+            connection.open_binlog(request, &settings)
+        }
+        Some(gtids) => {
+            let sids =
+                gtids.to_sids().map_err(|error| Error::invalid(format!("the state's GTIDs: {error}")))?;
+            connection.open_binlog(request.with_gtid().with_gtid_set(sids), "")
+        }
+    }
+}
+
+/// Returns the file that the first rotate event of a stream names.
+pub(super) fn find_file(connection: &mut Connection, name_and_checksum: &[u8]) -> Result<String> {
+    let files = binlog_files(connection)?;
+    let file = files.into_iter().rfind(|file| name_and_checksum.starts_with(file.as_bytes()));
+    file.ok_or_else(|| Error::unavailable("the server sends a log file that it does not list"))
+}
+
+fn binlog_files(connection: &mut Connection) -> Result<Vec<String>> {
     let rows = connection.query_rows("SHOW BINARY LOGS")?;
     Ok(rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect())
 }

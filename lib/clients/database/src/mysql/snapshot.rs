@@ -99,7 +99,7 @@ impl SnapshotRequest<'_> {
     }
 
     /// Queries the end of the binlog, while the table cannot change.
-    fn current_bounds(&self, connection: &mut Connection) -> Result<Bounds> {
+    pub(super) fn current_bounds(&self, connection: &mut Connection) -> Result<Bounds> {
         let position = current_position(connection)?;
         let executed = gaps::binlog_status(connection)?.into_iter().nth(4).flatten();
         let gtids = self.server.parse_gtids(executed.as_deref());

@@ -281,7 +281,7 @@ impl Parser<'_> {
 
 /// Splits a statement into tokens, dropping comments and string literals. The server executes the contents of
 /// `/*! … */`, so those are kept.
-fn tokenize(text: &str) -> Vec<Token> {
+pub(super) fn tokenize(text: &str) -> Vec<Token> {
     let mut tokens = Vec::new();
     let mut remaining_sql = text;
     while let Some(first) = remaining_sql.chars().next() {

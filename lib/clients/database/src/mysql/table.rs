@@ -79,16 +79,15 @@ pub(crate) fn table_names(
     password: Option<&str>,
     wait_policy: &crate::WaitPolicy,
 ) -> Result<Vec<String>> {
+    list_tables(&mut Connection::open(server, password, wait_policy)?, server)
+}
+
+pub(super) fn list_tables(connection: &mut Connection, server: &Server) -> Result<Vec<String>> {
     let sql = format!(
         "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND table_type NOT IN ('VIEW', 'SEQUENCE') ORDER BY 1",
         quote_literal(&server.database)
     );
-    Ok(Connection::open(server, password, wait_policy)?
-        .query_rows(&sql)?
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect())
+    Ok(connection.query_rows(&sql)?.into_iter().flatten().flatten().collect())
 }
 
 impl Reader {

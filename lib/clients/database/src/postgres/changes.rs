@@ -16,7 +16,7 @@ use futures_util::StreamExt;
 use streaming_records::{LogPosition, SourceColumns};
 use tokio_postgres::RowStream;
 
-use super::connection::{Connection, READ_COMMITTED, SNAPSHOT, quote_literal};
+use super::connection::{Connection, READ_COMMITTED, SNAPSHOT};
 use super::deferred_key::Change;
 use super::pgoutput::{self, Snapshot};
 use super::publication::{self, Partition};
@@ -361,16 +361,7 @@ impl SlotSource {
         if lsn <= self.confirmed_lsn {
             return Ok(());
         }
-        let sql = format!(
-            "SELECT pg_replication_slot_advance({}, {}::pg_lsn)",
-            quote_literal(&self.cdc.slot),
-            quote_literal(&pgoutput::format_lsn(lsn))
-        );
-        connection.in_transaction(|| {
-            timeline::check_unchanged(connection, self.position.server.as_deref())?;
-            let advance_result = connection.wait(connection.client.batch_execute(&sql))?;
-            advance_result.map_err(|error| map_slot_error(error, &self.cdc.slot))
-        })?;
+        Slot::advance(connection, &self.cdc.slot, lsn, self.position.server.as_deref())?;
         self.confirmed_lsn = lsn;
         Ok(())
     }
@@ -430,12 +421,12 @@ impl ChangeSource for SlotSource {
     }
 }
 
-fn current_flush_lsn(connection: &Connection) -> Result<u64> {
+pub(super) fn current_flush_lsn(connection: &Connection) -> Result<u64> {
     let rows = connection.query_rows("SELECT pg_current_wal_flush_lsn()::text", &[])?;
     rows.first().and_then(|row| pgoutput::parse_lsn(row.get(0))).ok_or_else(unexpected_response)
 }
 
-fn unexpected_response() -> Error {
+pub(super) fn unexpected_response() -> Error {
     Error::unavailable("unexpected answer from the server")
 }
 

@@ -21,6 +21,23 @@ pub(super) struct Change {
 }
 
 impl Change {
+    /// Writes the start of a change record, up to its `after`.
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        let [before, after] =
+            [&self.before, &self.after].map(|row| row.as_ref().map_or(&b"null"[..], |row| &row.json));
+        let op = [self.op()];
+        for part in [
+            b"{\"record\":\"row_change\",\"op\":\"",
+            &op[..],
+            b"\",\"before\":",
+            before,
+            b",\"after\":",
+            after,
+        ] {
+            out.extend_from_slice(part);
+        }
+    }
+
     pub(super) fn op(&self) -> u8 {
         match (&self.before, &self.after) {
             (None, _) => b'c',

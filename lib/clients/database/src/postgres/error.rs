@@ -9,7 +9,10 @@ use crate::Error;
 impl From<tokio_postgres::Error> for Error {
     fn from(error: tokio_postgres::Error) -> Self {
         if let Some(db_error) = error.as_db_error() {
-            let error = Self { context: db_error.where_().map(str::to_owned), ..server_error(db_error) };
+            // Data exception, integrity constraint violation, program limit exceeded.
+            let is_bad_row = matches!(db_error.code().code().get(..2), Some("22" | "23" | "54"));
+            let error =
+                Self { is_bad_row, context: db_error.where_().map(str::to_owned), ..server_error(db_error) };
             return match db_error.hint() {
                 Some(hint) => error.with_hint(hint),
                 None => error,

@@ -1,5 +1,6 @@
 //! The PostgreSQL backend.
 
+mod capture;
 mod changes;
 mod connect;
 mod connection;
@@ -19,6 +20,7 @@ mod timeline;
 mod tls;
 mod value;
 
+pub(crate) use capture::SlotLog;
 pub(crate) use changes::SlotSource;
 pub use connection::{quote_identifier, quote_literal};
 pub use load::{Column, CopyIn, Session, Target, ValueType};

@@ -52,6 +52,13 @@ pub(crate) enum OldTuple<'a> {
     Full(Tuple<'a>),
 }
 
+impl<'a> OldTuple<'a> {
+    /// Returns the old row, if the message has all of it.
+    pub(super) fn full(&self) -> Option<&Tuple<'a>> {
+        if let Self::Full(tuple) = self { Some(tuple) } else { None }
+    }
+}
+
 pub(crate) type Tuple<'a> = Vec<Value<'a>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use streaming_records::SourceColumns;
 
 use super::deferred_key::Row;
-use super::pgoutput::{Relation, Tuple, Value};
+use super::pgoutput::{OldTuple, Relation, Tuple, Value};
 use super::value::{self, JsonType};
 use crate::json;
 
@@ -39,6 +39,34 @@ impl RowWriter {
             }
         }
         Row { key, json }
+    }
+
+    /// Writes the start of a change record, up to its `after`.
+    pub(super) fn write_change(
+        &self,
+        op: u8,
+        old: Option<&OldTuple>,
+        new: Option<&Tuple>,
+        out: &mut Vec<u8>,
+    ) {
+        let old_row = old.and_then(OldTuple::full);
+        out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
+        out.push(op);
+        out.extend_from_slice(b"\",\"before\":");
+        match (old, new) {
+            (Some(OldTuple::Key(tuple)), _) => self.write(tuple, true, None, out),
+            (Some(OldTuple::Full(tuple)), _) => self.write(tuple, false, None, out),
+            // The primary key may have changed, so a reader needs the columns that have not.
+            (None, Some(tuple)) if op == b'u' && self.has_other_identity => {
+                self.write(tuple, true, None, out);
+            }
+            (None, _) => out.extend_from_slice(b"null"),
+        }
+        out.extend_from_slice(b",\"after\":");
+        match new {
+            None => out.extend_from_slice(b"null"),
+            Some(tuple) => self.write(tuple, false, old_row, out),
+        }
     }
 
     /// Writes a row, or only its key columns. Unchanged TOAST values are taken from `before` if it has them.

@@ -1,7 +1,7 @@
 //! The replication slot, which makes the server retain WAL until it is confirmed.
 
 use super::connection::{Connection, quote_identifier, quote_literal};
-use super::pgoutput;
+use super::{pgoutput, timeline};
 use crate::changes::CdcOptions;
 use crate::{Error, Result};
 
@@ -48,6 +48,25 @@ impl Slot {
             "SELECT lsn::text FROM pg_create_logical_replication_slot($1::name, 'pgoutput'{failover})"
         );
         Ok(connection.query_rows(&sql, &[&name])?.first().and_then(|row| pgoutput::parse_lsn(row.get(0))))
+    }
+
+    /// Confirms the changes up to an LSN of this timeline.
+    pub(super) fn advance(
+        connection: &Connection,
+        name: &str,
+        lsn: u64,
+        timeline: Option<&str>,
+    ) -> Result<()> {
+        let sql = format!(
+            "SELECT pg_replication_slot_advance({}, {}::pg_lsn)",
+            quote_literal(name),
+            quote_literal(&pgoutput::format_lsn(lsn))
+        );
+        connection.in_transaction(|| {
+            timeline::check_unchanged(connection, timeline)?;
+            let advance_result = connection.wait(connection.client.batch_execute(&sql))?;
+            advance_result.map_err(|error| map_slot_error(error, name))
+        })
     }
 
     /// Drops the slot, unless it is in use or cannot be this job's.

@@ -80,11 +80,13 @@ pub(crate) fn table_names(
     password: Option<&str>,
     wait_policy: &crate::WaitPolicy,
 ) -> Result<Vec<String>> {
+    list_tables(&Connection::open(server, password, TargetSession::Any, wait_policy)?)
+}
+
+pub(super) fn list_tables(connection: &Connection) -> Result<Vec<String>> {
     let sql = "SELECT CASE WHEN pg_catalog.pg_table_is_visible(c.oid) THEN c.relname::text ELSE n.nspname || '.' || c.relname END
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.relkind IN ('r','p') AND NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' ORDER BY 1";
-    let connection = Connection::open(server, password, TargetSession::Any, wait_policy)?;
-    connection.begin(SNAPSHOT)?;
     Ok(connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect())
 }
 

@@ -4,12 +4,13 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
-use iceberg_spec::{DataFile, Field, NameMapping, TableMetadata, Type};
+use iceberg_spec::{DataFile, Field, Literal, NameMapping, TableMetadata, Type};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::ParquetMetaData;
 
 use super::assemble::{Assembler, FileField};
 use super::column_decoder::{ColumnDecoder, invalid_values};
+use super::data_writer::value_range;
 use super::primitive::to_cell;
 use super::{FileIo, Result, corrupt, unsupported};
 use crate::cell::Cell;
@@ -141,6 +142,36 @@ impl<'a> DataReader<'a> {
         };
         let reason = || format!("its column {} is not the table's {}", field.name, field.field_type);
         Ok(Some(self.add_source(source.ok_or_else(|| corrupt(&self.file.file_path, reason()))?)))
+    }
+
+    /// Returns the first position of each row group for whose lowest and highest value in a column `is_excluded`.
+    pub(super) fn excluded_groups(
+        &self,
+        handle: usize,
+        is_excluded: impl Fn(&Literal, &Literal) -> bool,
+    ) -> Vec<u64> {
+        let source = Rc::clone(&self.sources.borrow()[handle]);
+        // Other writers may store the other types in another unit.
+        let Source::Primitive((
+            column,
+            field_type @ (Type::Int | Type::Long | Type::String | Type::Uuid | Type::Date),
+        )) = &*source
+        else {
+            return Vec::new();
+        };
+        let (mut position, mut excluded) = (0, Vec::new());
+        for group in self.footer.row_groups().iter().filter(|group| group.num_rows() > 0) {
+            let statistics =
+                group.column(*column).statistics().filter(|statistics| !statistics.is_min_max_deprecated());
+            if statistics
+                .and_then(|statistics| value_range(statistics, field_type))
+                .is_some_and(|(min, max)| min <= max && is_excluded(&min, &max))
+            {
+                excluded.push(position);
+            }
+            position += group.num_rows().cast_unsigned();
+        }
+        excluded
     }
 
     /// Passes each row's position and cells to `on_row`. Row groups for whose positions `is_wanted` is false

@@ -284,7 +284,7 @@ fn primitive_fields(fields: &[Field]) -> Vec<&Field> {
 }
 
 /// Returns the bounds of a column chunk. Floating-point columns get none, since NaN has no place in the order.
-fn value_range(statistics: &Statistics, field_type: &Type) -> Option<(Literal, Literal)> {
+pub(super) fn value_range(statistics: &Statistics, field_type: &Type) -> Option<(Literal, Literal)> {
     let parse = |bytes: &[u8]| match (statistics, field_type) {
         (Statistics::Int32(_) | Statistics::Int64(_), Type::Decimal { .. }) => {
             match Literal::from_bytes(bytes, &Type::Long)? {

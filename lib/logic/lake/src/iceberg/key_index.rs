@@ -106,10 +106,13 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         }
         let reader = DataReader::open(self.table.io(), &entry.file)?;
         let columns = self.fields.iter().map(|field| reader.column(field, self.table.metadata()));
+        let columns = columns.collect::<Result<Vec<_>>>()?;
+        let is_excluded = |lower: &Literal, upper: &Literal| !self.has_key_between(Some(lower), Some(upper));
+        let excluded = columns[0].map(|first| reader.excluded_groups(first, is_excluded)).unwrap_or_default();
         let (mut matches, mut values) = (Vec::new(), Vec::new());
         reader.for_each_row(
-            &columns.collect::<Result<Vec<_>>>()?,
-            |_| true,
+            &columns,
+            |group| excluded.binary_search(&group.start).is_err(),
             |position, cells| {
                 values.clear();
                 values.extend(cells.iter().filter_map(literal));
@@ -167,10 +170,13 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         let Some(field) = self.fields.first() else { return false };
         let [lower, upper] = [&file.lower_bounds, &file.upper_bounds]
             .map(|bounds| Literal::from_bytes(bounds.get(&field.id)?, &field.field_type));
+        self.has_key_between(lower.as_ref(), upper.as_ref())
+    }
+
+    fn has_key_between(&self, lower: Option<&Literal>, upper: Option<&Literal>) -> bool {
         let values = &self.first_values;
-        let first_in_range =
-            values.partition_point(|value| lower.as_ref().is_some_and(|lower| *value < lower));
-        values.get(first_in_range).is_some_and(|value| upper.as_ref().is_none_or(|upper| *value <= upper))
+        let first_in_range = values.partition_point(|value| lower.is_some_and(|lower| *value < lower));
+        values.get(first_in_range).is_some_and(|value| upper.is_none_or(|upper| *value <= upper))
     }
 }
 

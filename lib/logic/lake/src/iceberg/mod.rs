@@ -28,6 +28,7 @@ mod file_io;
 mod file_name;
 mod history;
 mod hive;
+mod json_rows;
 mod key_index;
 mod layout;
 pub(crate) mod logical_type;

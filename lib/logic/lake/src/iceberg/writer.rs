@@ -1,6 +1,7 @@
 //! Collects the rows and changes of the next snapshot, and commits them with the offsets of their input.
 
 mod keyed;
+mod replace;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -155,9 +156,15 @@ impl TableWriter {
     /// Fails if a file cannot be written.
     #[inline]
     pub fn push(&mut self, row: &[u8]) -> Result<std::result::Result<(), InvalidRow>> {
-        if !self.key_cells.is_empty() {
-            return Ok(self.upsert(row));
-        }
+        if self.key_cells.is_empty() { self.append(row) } else { Ok(self.upsert(row)) }
+    }
+
+    /// Like [`Self::push`], for a row whose key the table is known to lack.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be written.
+    #[inline]
+    pub fn append(&mut self, row: &[u8]) -> Result<std::result::Result<(), InvalidRow>> {
         let mut cells: Vec<Cell> = std::mem::take(&mut self.cells);
         cells.resize(self.layout.fields.len(), Cell::Null);
         let outcome = match self.layout.parse_row(row, &mut cells, &[], &mut self.timestamps) {
@@ -212,7 +219,14 @@ impl TableWriter {
         let mut range = NumberRange::default();
         let Some(index) = self.schema().position(name) else { return Ok(range) };
         self.staged.extend(self.appended.finish()?);
-        let stored: Vec<_> = self.table.live_files()?.data.into_iter().map(|entry| entry.file).collect();
+        let stored: Vec<_> = self
+            .table
+            .live_files()?
+            .data
+            .into_iter()
+            .map(|entry| entry.file)
+            .filter(|_| !self.changes.is_reset)
+            .collect();
         for (files, replaced) in
             [(&stored, replaced_fields(&self.base_schema, &self.layout)), (&self.staged, HashMap::new())]
         {

@@ -353,8 +353,11 @@ pub(super) fn kafka(survey: &Survey) -> Report {
                 &next,
             );
         }
+        let findings = probe.records::<records::Finding>("finding");
+        let is_explained = !lost.is_empty() || findings.iter().any(records::Finding::is_failing);
+        report.adopt(findings, |_| next.clone());
         match probe.status {
-            Some(1) if lost.is_empty() => _ = report.add(Status::Fail, "lag", target, probe.problem(), &next),
+            Some(1) if !is_explained => _ = report.add(Status::Fail, "lag", target, probe.problem(), &next),
             Some(0 | 1) => {}
             _ => report.not_checked(target, &probe.problem(), &next),
         }

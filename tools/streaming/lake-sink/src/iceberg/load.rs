@@ -12,6 +12,7 @@ use streaming_records::LakeFile;
 use super::continuity::Continuity;
 use super::inference::{Inferred, declared_schema, infer};
 use super::key_moves::{KeyMoves, Release};
+use super::maintain::{MISSED_START, MISSED_START_FIX, MISSED_START_REASON};
 use super::topic_writer::{NEW_TABLE_HINT, Outcome, RowPolicy, TopicWriter, invalid, needs_key};
 use crate::Args;
 use crate::loader::{CommitTrigger, Loader, RunState};
@@ -48,6 +49,8 @@ struct TopicState {
     postponements: u32,
     continuity: Continuity,
     partition_count: usize,
+    /// Whether messages had expired before the table got its first one.
+    has_missed_start: bool,
     key_moves: KeyMoves,
 }
 
@@ -365,6 +368,10 @@ impl<'a> IcebergLoader<'a> {
             return Ok(());
         };
         self.run.sync_rejects()?;
+        if std::mem::take(&mut state.has_missed_start) && writer.has_key {
+            cli::warn_with_hint(format!("{}: {MISSED_START_REASON}", state.name), MISSED_START_FIX);
+            writer.target.table.set_property(MISSED_START, "true".to_owned());
+        }
         let offsets = std::mem::take(&mut state.pending);
         let result = writer.commit(offsets.clone());
         self.run.is_fenced |= matches!(result, Err(lake::iceberg::Error::Fenced(_)));
@@ -429,6 +436,12 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         let state = &mut self.topics[index];
         state.partition_count = state.partition_count.max(partition_count);
         Ok(())
+    }
+
+    fn note_missed_start(&mut self, topic: &str) {
+        let new_tables =
+            self.topics.iter_mut().filter(|state| state.name == topic && state.committed.is_empty());
+        new_tables.for_each(|state| state.has_missed_start = !self.run.job.accepts_gaps);
     }
 
     fn close_topics(&mut self) -> cli::Result<()> {

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use database::load::{Column, Session, Target, ValueType, quote_identifier};
 use message::change::json_text;
 use ndjson::Value;
+use streaming_records::SourceColumns;
 
 use super::loader::with_db_context;
 use super::value::fits;
@@ -236,6 +237,7 @@ fn typed_column(name: &str, value_type: ValueType) -> Column {
         ValueType::TimestampTz(_) => "timestamptz",
         ValueType::Date => "date",
         ValueType::Json => "jsonb",
+        ValueType::Uuid => "uuid",
         _ => "text",
     };
     new_column(name, sql_type.to_owned(), value_type)
@@ -262,6 +264,21 @@ fn declared_column(name: &str, type_word: &str, value: Value) -> Option<Column> 
         }
     };
     Some(typed_column(name, value_type))
+}
+
+/// Returns the columns of a table that holds the rows of a source.
+pub(super) fn source_columns(source: &SourceColumns) -> Vec<Column> {
+    let column = |(name, type_word): &(String, String)| match source
+        .logical_types
+        .get(name)
+        .and_then(serde_json::Value::as_str)
+    {
+        Some("local-timestamp") => typed_column(name, ValueType::Timestamp(6)),
+        Some("uuid") => typed_column(name, ValueType::Uuid),
+        _ => declared_column(name, type_word, Value::Null)
+            .unwrap_or_else(|| typed_column(name, ValueType::Json)),
+    };
+    source.columns.iter().map(column).collect()
 }
 
 /// Returns the column that takes all values of the JSON type of `value`.

@@ -18,6 +18,7 @@ use super::loss::Loss;
 use super::row::NOT_NULL_MESSAGE;
 use super::sql::Statements;
 use crate::changes::{ChangeLoader, Failure, OtherIndexes, key_error};
+use crate::config::LoadConfig;
 use crate::lake_source::{commit_load_id, with_deleted};
 use crate::ledger::{LEDGER_VERSION, unsupported_version, warn_forgotten};
 
@@ -32,6 +33,7 @@ pub(crate) struct LoadIdentity {
 /// The connection and settings that all loads of a run share.
 pub(crate) struct Loader<'a> {
     pub(crate) session: Session,
+    pub(crate) config: &'a LoadConfig,
     /// Has no columns if the table is yet to be created.
     pub(crate) target: Target,
     pub(super) follower: Follower,
@@ -148,6 +150,9 @@ impl Loader<'_> {
     /// Fails if the table has lost only some appended rows, since no load can be repeated then.
     fn update_loss(&mut self) -> cli::Result<()> {
         self.loss = self.find_loss()?;
+        if self.loss == Some(Loss::All) && !self.config.forgets_loads()? {
+            self.loss = None;
+        }
         if self.loss != Some(Loss::Some) || !self.key_columns.is_empty() {
             return Ok(());
         }
@@ -156,7 +161,7 @@ impl Loader<'_> {
             "table_replaced: it was replaced or restored, and has fewer rows than the ledger's loads";
         if !cli::accepts_gaps() {
             return Err(Error::invalid(format!("looking at {table}"), reason).hint(format!(
-                "TRUNCATE {table} lets all loads be repeated; {variable}=1 continues without the rows"
+                "TRUNCATE {table} and --on-empty refill let all loads be repeated; {variable}=1 continues without the rows"
             )));
         }
         cli::verbose(format!("{table}: {reason}"));

@@ -1,5 +1,6 @@
 //! Loads rows into `PostgreSQL`. This process reads and validates the rows, and sends them with COPY.
 
+pub(crate) mod capture;
 mod changes;
 mod columns;
 mod commits;
@@ -40,7 +41,7 @@ pub(crate) fn load(
     total: &mut Load,
 ) -> cli::Result {
     let context = format!("reading {} in {url}", config.table);
-    let session = with_db_context(&context, Session::open(url, password, &wait_policy(stop)))?;
+    let session = with_db_context(&context, Session::open(url, password, &WaitPolicy::until_stop(stop)))?;
     let mut declared = declared_columns()?;
     let source_key = declared.as_ref().map(|declared| declared.key.clone());
     let has_outdated_key =
@@ -66,6 +67,7 @@ pub(crate) fn load(
     };
     let mut loader = Loader {
         session,
+        config,
         target,
         follower: Follower::new(extent, declared.map(|declared| declared.columns)),
         key_columns: &config.key_columns,
@@ -152,16 +154,6 @@ impl InputSource<'_> {
         let hash = |cell_types| files::sha256_hex_reader(self.open(cell_types)?.quiet()).context(context);
         hash(&[]).or_else(|_| hash(&self.cell_types)).map(Some)
     }
-}
-
-/// Returns a policy that waits for the database until a signal arrives or the deadline passes.
-fn wait_policy(stop: &Arc<StopSignal>) -> WaitPolicy {
-    let stop = Arc::clone(stop);
-    WaitPolicy::until(move || match stop.is_requested() {
-        true if stop.is_timed_out() => Some("deadline"),
-        true => Some("interrupted"),
-        false => None,
-    })
 }
 
 /// Runs or plans the load of one file or of standard input.

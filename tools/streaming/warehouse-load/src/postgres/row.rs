@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use database::load::Column;
+use database::load::{Column, ValueType};
 use ndjson::Value;
 use records::RowError;
 
@@ -24,6 +24,7 @@ pub(crate) struct RowEncoder {
     missing_columns: Vec<usize>,
     /// Whether one of `missing_columns` is `NOT NULL`.
     is_missing_required: bool,
+    keeps_json_strings: bool,
     /// For each column, whether any row lacked it, and whether any row had it.
     pub(super) ever_missing: Vec<bool>,
     pub(super) ever_present: Vec<bool>,
@@ -49,6 +50,7 @@ impl RowEncoder {
             is_merge: !key.is_empty(),
             missing_columns: Vec::new(),
             is_missing_required: false,
+            keeps_json_strings: false,
             ever_missing: all_false.clone(),
             ever_present: all_false,
             field_columns: Vec::new(),
@@ -70,6 +72,11 @@ impl RowEncoder {
             flags.resize(columns.len(), false);
         }
         self.columns = columns;
+    }
+
+    /// Keeps a string in a JSON column a string, even if it contains a JSON document.
+    pub(crate) fn with_json_strings(self) -> Self {
+        Self { keeps_json_strings: true, ..self }
     }
 
     /// Appends a row without a line terminator. After an error, the caller must discard the partial output.
@@ -164,6 +171,15 @@ impl RowEncoder {
                 out.push(b'\t');
             }
             let field_error = |rule, reason: String| RowError::field(&column.name, rule, reason);
+            if self.keeps_json_strings
+                && column.value_type == ValueType::Json
+                && matches!(value, Value::Text(_))
+                && !super::substitute::has_nul_escape(*value)
+            {
+                escape(message::change::json_text(*value), out)
+                    .map_err(|reason| field_error("type", reason))?;
+                continue;
+            }
             if matches!(value, Value::Missing | Value::Null) {
                 if self.is_key[index] {
                     return Err(field_error("key", "the key is null".to_owned()));

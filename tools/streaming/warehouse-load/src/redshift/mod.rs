@@ -85,7 +85,7 @@ pub(crate) fn load(
     }
     let mut recorded_loads =
         if ledger_columns.is_empty() { BTreeMap::new() } else { read_ledger(&mut api, &sql, None)? };
-    if has_lost_rows(&mut api, &sql, &recorded_loads, &context)? {
+    if has_lost_rows(&mut api, &sql, &recorded_loads, &context)? && config.forgets_loads()? {
         recorded_loads.clear();
         if should_apply {
             if let StatementOutcome::Failed(failure) = api.execute(&context, &sql.forget_loads())? {

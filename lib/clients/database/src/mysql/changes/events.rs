@@ -175,11 +175,11 @@ impl BinlogSource {
                 return self.missing_table_error.take().map_or(Ok(()), Err);
             }
             Statement::Truncate | Statement::Drop => {
-                self.write_change(b't', None, [None, None], seconds, batch)?;
+                self.write_change(None, [None, None], seconds, batch)?;
             }
             Statement::TruncatePartitions(names) => {
                 for name in names {
-                    self.write_change(b't', Some(&name), [None, None], seconds, batch)?;
+                    self.write_change(Some(&name), [None, None], seconds, batch)?;
                     batch.warnings.push(changes::partition_truncated_warning(&self.table, &name));
                 }
             }
@@ -236,12 +236,7 @@ impl BinlogSource {
         for row in rows.rows(&table_map) {
             let (before, after) =
                 row.map_err(|error| Error::invalid(format!("a row of the log: {error}")))?;
-            let op = match (&before, &after) {
-                (None, Some(_)) => b'c',
-                (Some(_), None) => b'd',
-                _ => b'u',
-            };
-            self.write_change(op, None, [before.as_ref(), after.as_ref()], seconds, batch)?;
+            self.write_change(None, [before.as_ref(), after.as_ref()], seconds, batch)?;
         }
         self.table_map = Some(table_map);
         Ok(())
@@ -249,19 +244,13 @@ impl BinlogSource {
 
     fn write_change(
         &mut self,
-        op: u8,
         partition: Option<&str>,
-        [before, after]: [Option<&BinlogRow>; 2],
+        rows: [Option<&BinlogRow>; 2],
         seconds: u32,
         batch: &mut Batch,
     ) -> Result<()> {
         let out = &mut batch.lines;
-        out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
-        out.push(op);
-        out.extend_from_slice(b"\",\"before\":");
-        self.layout.write_row(before, out)?;
-        out.extend_from_slice(b",\"after\":");
-        self.layout.write_row(after, out)?;
+        self.layout.write_change(rows, out)?;
         self.transaction.change_count += 1;
         let Transaction { gtid, change_count, .. } = &self.transaction;
         let source_suffix = format!(

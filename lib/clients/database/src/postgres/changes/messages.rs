@@ -112,19 +112,7 @@ impl SlotSource {
 
     fn write_held_changes(&mut self, batch: &mut Batch) {
         for change in deferred_key::reorder(std::mem::take(&mut self.transaction.held_changes)) {
-            let [before, after] =
-                [&change.before, &change.after].map(|row| row.as_ref().map_or(&b"null"[..], |row| &row.json));
-            let op = [change.op()];
-            for part in [
-                b"{\"record\":\"row_change\",\"op\":\"",
-                &op[..],
-                b"\",\"before\":",
-                before,
-                b",\"after\":",
-                after,
-            ] {
-                batch.lines.extend_from_slice(part);
-            }
+            change.write(&mut batch.lines);
             self.finish_change(None, batch);
         }
     }
@@ -148,7 +136,7 @@ impl SlotSource {
         else {
             return Ok(());
         };
-        let old_row = if let Some(OldTuple::Full(tuple)) = old { Some(tuple) } else { None };
+        let old_row = old.and_then(OldTuple::full);
         if writer.has_deferred_key {
             let [before, after] =
                 [old_row, new].map(|tuple| tuple.map(|tuple| writer.keyed_row(tuple, old_row)));
@@ -156,23 +144,7 @@ impl SlotSource {
             return Ok(());
         }
         let out = &mut batch.lines;
-        out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
-        out.push(op);
-        out.extend_from_slice(b"\",\"before\":");
-        match (old, new) {
-            (Some(OldTuple::Key(tuple)), _) => writer.write(tuple, true, None, out),
-            (Some(OldTuple::Full(tuple)), _) => writer.write(tuple, false, None, out),
-            // The primary key may have changed, so a reader needs the columns that have not.
-            (None, Some(tuple)) if op == b'u' && writer.has_other_identity => {
-                writer.write(tuple, true, None, out);
-            }
-            (None, _) => out.extend_from_slice(b"null"),
-        }
-        out.extend_from_slice(b",\"after\":");
-        match new {
-            None => out.extend_from_slice(b"null"),
-            Some(tuple) => writer.write(tuple, false, old_row, out),
-        }
+        writer.write_change(op, old, new, out);
         let unsent_columns = new
             .map(|tuple| writer.write_unchanged(tuple, old_row, &self.position.unsent, out))
             .unwrap_or_default();

@@ -1,0 +1,186 @@
+//! Captures the changes of many tables through one replication slot or binlog connection.
+//!
+//! The caller takes a [`TableSnapshot`] of each table, at any time, and then passes the table to [`ChangeLog::read`].
+//! That returns exactly the changes which the snapshot lacks. If anything happens to the rows that the log cannot
+//! express, such as a migration that rewrites them, the table becomes [stale](Followed::stale) and needs a new
+//! snapshot. The other tables are not affected.
+
+use std::collections::BTreeMap;
+
+use streaming_records::{Bookmark, LogPosition, SourceColumns};
+
+use crate::{Batch, Error, ReadOptions, Reader, Result, Url, WaitPolicy, Warning, changes, mysql, postgres};
+
+/// The size of the changes after which [`ChangeLog::read`] returns.
+pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
+
+/// The names under which a log is read.
+#[derive(Clone, Debug, Default)]
+pub struct LogOptions {
+    /// The replication slot (PostgreSQL).
+    pub slot: String,
+    /// The user's publication. Without it, one with the slot's name is created and kept up to date.
+    pub publication: Option<String>,
+    /// The server ID with which this client registers as a replica (`MySQL`).
+    pub server_id: u32,
+    /// Decides when to stop waiting for the database.
+    pub wait_policy: WaitPolicy,
+}
+
+/// A table whose changes are read.
+#[derive(Debug, Default)]
+pub struct Followed {
+    /// The selected columns; empty for all.
+    pub selection: Vec<String>,
+    /// What the caller must store together with the log's position.
+    pub bookmark: Bookmark,
+    /// The change records that the caller has not taken yet.
+    pub lines: Vec<u8>,
+    /// The reason why no further changes are read.
+    pub stale: Option<String>,
+    /// Whether that reason would also apply after a new snapshot.
+    pub is_unsupported: bool,
+}
+
+/// The followed tables, by name.
+pub type Tables = BTreeMap<String, Followed>;
+
+impl Followed {
+    pub(crate) fn mark_stale(&mut self, reason: impl Into<String>) {
+        self.stale.get_or_insert_with(|| reason.into());
+    }
+
+    /// Takes further columns. Any other difference makes the table stale.
+    pub(crate) fn set_columns(&mut self, columns: &SourceColumns) {
+        let known = &mut self.bookmark.columns;
+        if !columns.extends(known) {
+            self.mark_stale("its columns or its key have changed");
+        } else if columns.columns.len() > known.columns.len() {
+            *known = SourceColumns { key: known.key.clone(), ..columns.clone() };
+        }
+    }
+}
+
+/// The point at which a read has returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// The caller must take the changes and read on, before it calls anything else.
+    Partial,
+    /// Between two transactions, with further ones waiting.
+    Behind,
+    /// At or past the end that the log had when the reader was last caught up, or was opened.
+    CaughtUp,
+}
+
+/// The log of a database. After an error for which [`is_log_lost`] holds, all tables need new snapshots.
+#[expect(clippy::missing_errors_doc, reason = "each method fails on a database error")]
+pub trait ChangeLog {
+    /// Checks the rights that opening the log has not checked, without disturbing a running reader.
+    fn check_access(&mut self) -> Result<()> {
+        Ok(())
+    }
+    /// Returns a position that marks the slot as the caller's, who stores it before [`Self::start`]. Fails if the slot
+    /// exists, and `stored` does not mark it.
+    fn claim(&mut self, stored: Option<&LogPosition>) -> Result<LogPosition>;
+    /// Starts at the end of the log.
+    fn start(&mut self) -> Result<()>;
+    /// Continues at a stored position.
+    fn resume(&mut self, position: &LogPosition, tables: &mut Tables) -> Result<()>;
+    /// Returns the names of all tables, and finds the followed ones that have become stale.
+    fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<String>>;
+    /// Starts the snapshot of a table. The inner error says why the log cannot have all its changes.
+    fn snapshot(
+        &mut self,
+        options: ReadOptions,
+    ) -> Result<std::result::Result<(TableSnapshot, Bookmark), Warning>>;
+    /// Stops publishing a table that is no longer wanted.
+    fn release(&mut self, _table: &str) -> Result<()> {
+        Ok(())
+    }
+    /// Appends the next changes to their tables.
+    fn read(&mut self, tables: &mut Tables) -> Result<Progress>;
+    /// Returns the position after the changes that were read.
+    fn position(&self) -> LogPosition;
+    /// Lets the server discard the log up to that position, which the caller has stored. Returns the size of the log
+    /// that it retains for this reader, if it does so.
+    fn confirm(&mut self) -> Result<Option<u64>> {
+        Ok(None)
+    }
+}
+
+/// Connects, and changes nothing.
+///
+/// # Errors
+/// Fails if the server is unavailable, or if its settings or the user's rights do not allow reading the log.
+pub fn open_log(url: &Url, password: Option<&str>, options: LogOptions) -> Result<Box<dyn ChangeLog>> {
+    Ok(match url {
+        Url::Postgres(server) => Box::new(postgres::SlotLog::open(server, password, options)?),
+        Url::Mysql(server) => Box::new(mysql::Binlog::open(server, password, &options)?),
+        Url::Sqlite(_) => return Err(Error::invalid("SQLite has no log of changes")),
+    })
+}
+
+/// Whether an error means that the server no longer has the changes after the stored position.
+pub fn is_log_lost(error: &Error) -> bool {
+    matches!(error.code, Some("wal_lost" | "binlog_purged"))
+}
+
+impl From<Error> for Warning {
+    fn from(error: Error) -> Self {
+        Self::new(error.message, error.hint.unwrap_or_default())
+    }
+}
+
+pub(crate) fn no_key_warning() -> Warning {
+    Warning::new("its columns include no key", "give it a primary key")
+}
+
+/// The rows of a table at one moment, as change records.
+#[derive(Debug)]
+pub struct TableSnapshot {
+    reader: Reader,
+    /// The database, the table and the log position that the records name.
+    source: [String; 3],
+    /// The columns and the key.
+    pub columns: SourceColumns,
+    /// What the rows so far lack.
+    pub warnings: Vec<Warning>,
+}
+
+impl TableSnapshot {
+    pub(crate) fn new(reader: Reader, source: [&str; 3]) -> Self {
+        let columns = reader.typed_columns();
+        Self { reader, source: source.map(str::to_owned), columns, warnings: Vec::new() }
+    }
+
+    /// Starts a snapshot that no changes follow. Its records have `lsn` as their position.
+    ///
+    /// # Errors
+    /// See [`Reader::open`].
+    pub fn without_log(url: &Url, password: Option<&str>, options: &ReadOptions, lsn: &str) -> Result<Self> {
+        let database = match url {
+            Url::Postgres(server) | Url::Mysql(server) => &server.database,
+            Url::Sqlite(_) => "main",
+        };
+        Ok(Self::new(Reader::open(url, password, options.clone())?, [database, &options.table, lsn]))
+    }
+
+    /// Returns the truncate record that precedes the rows.
+    pub fn first_line(&self) -> Vec<u8> {
+        let mut batch = Batch::default();
+        changes::append_truncate(self.source.each_ref().map(String::as_str), false, &mut batch);
+        batch.lines
+    }
+
+    /// Returns the next records, and whether more follow.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn next_lines(&mut self) -> Result<(Vec<u8>, bool)> {
+        let (mut rows, mut records) = (Batch::default(), Batch::default());
+        let has_more = self.reader.next_batch(&mut rows)?;
+        changes::append_snapshot_rows(&rows, self.source.each_ref().map(String::as_str), &mut records);
+        self.warnings.append(&mut records.warnings);
+        Ok((records.lines, has_more))
+    }
+}

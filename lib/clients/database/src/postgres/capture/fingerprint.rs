@@ -1,0 +1,90 @@
+//! Finds the migrations that change a table's rows without a trace in the log.
+
+use std::collections::HashMap;
+
+use streaming_records::Fingerprint;
+
+use crate::Result;
+use crate::postgres::connection::Connection;
+
+const PARTITION: &str = "the partition with OID ";
+
+/// Reads only the catalog's tables, so that it waits for no lock and shows the transaction's snapshot. A partition was
+/// attached, rather than created, if its row type is from another transaction.
+const QUERY: &str = "WITH RECURSIVE tree(root, oid) AS (
+        SELECT oid, oid FROM unnest(string_to_array($2, ',')::oid[]) oid
+        UNION ALL SELECT root, inhrelid FROM tree JOIN pg_catalog.pg_inherits ON inhparent = oid
+    ), parts AS (SELECT root, c.oid, relname, relnamespace, relfilenode, reltype, relreplident, relispartition, relpersistence
+        FROM tree JOIN pg_catalog.pg_class c USING (oid)
+    ), columns AS (SELECT root, oid, attnum, attname, atttypid, atthasmissing, a.xmin
+        FROM tree JOIN pg_catalog.pg_attribute a ON attrelid = oid AND attnum > 0 AND NOT attisdropped)
+    SELECT root, 'required', format('the table %s (%s/%s/%s)', relname, relnamespace, relreplident, relpersistence) FROM parts WHERE oid = root
+    UNION ALL SELECT root, 'required', $3 || oid FROM parts WHERE oid <> root
+    UNION ALL SELECT root, 'required', format('the column %s (%s)', attname, attnum) FROM columns WHERE oid = root
+    UNION ALL SELECT root, 'required', format('the key (%s)', indkey)
+        FROM parts JOIN pg_catalog.pg_index ON indrelid = oid AND oid = root AND (indisprimary OR indisreplident)
+    UNION ALL SELECT root, 'required', format('the label %s (%s)', enumlabel, e.oid)
+        FROM columns c JOIN pg_catalog.pg_type t ON t.oid = atttypid AND c.oid = root
+        JOIN pg_catalog.pg_enum e ON enumtypid IN (t.oid, typelem, typbasetype)
+    UNION ALL SELECT root, 'required', format('the publication (%s/%s/%s)', p.oid, p.xmin, r.oid)
+        FROM parts c JOIN pg_catalog.pg_publication p ON pubname = $1 AND c.oid = root
+        LEFT JOIN pg_catalog.pg_publication_rel r ON prpubid = p.oid AND prrelid = root
+    UNION ALL SELECT root, 'fills', format('the column %s with a default', attname) FROM columns WHERE atthasmissing
+    UNION ALL SELECT root, 'fills', $3 || c.oid
+        FROM parts c JOIN pg_catalog.pg_inherits i ON inhrelid = c.oid AND c.oid <> root JOIN pg_catalog.pg_type t ON t.oid = reltype
+        WHERE i.xmin::text <> t.xmin::text OR NOT relispartition OR relpersistence <> 'p'
+    UNION ALL SELECT root, 'files', relfilenode::text FROM parts
+    UNION ALL SELECT root, 'columns', sum(xmin::text::int8 * attnum)::text FROM columns WHERE oid = root GROUP BY root";
+
+/// Publications of whole schemas exist from PostgreSQL 15.
+const SCHEMA_ENTRIES: &str = "
+    UNION ALL SELECT root, 'required', format('the publication of the schema (%s)', s.oid)
+        FROM parts JOIN pg_catalog.pg_publication_namespace s ON pnnspid = relnamespace
+        JOIN pg_catalog.pg_publication p ON p.oid = pnpubid AND pubname = $1";
+
+/// Returns the fingerprint of each of these tables that exists.
+pub(super) fn query(
+    connection: &Connection,
+    publication: &str,
+    tables: &[u32],
+) -> Result<HashMap<u32, Fingerprint>> {
+    let oids = tables.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
+    let rows = connection.in_transaction(|| {
+        // The planner overestimates recursive queries, and would compile this one each time.
+        let sql = "SELECT to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL, set_config('jit', 'off', true)";
+        let has_schemas = connection.query_rows(sql, &[])?.iter().any(|row| row.get(0));
+        connection.query_rows(&[QUERY, if has_schemas { SCHEMA_ENTRIES } else { "" }].concat(), &[&publication, &oids, &PARTITION])
+    })?;
+    let mut fingerprints = HashMap::<u32, Fingerprint>::new();
+    for row in rows {
+        let (fingerprint, fact) = (fingerprints.entry(row.get(0)).or_default(), row.get(2));
+        match row.get(1) {
+            "required" => _ = fingerprint.required.insert(fact),
+            "fills" => _ = fingerprint.fills.insert(fact),
+            "files" => _ = fingerprint.files.insert(fact),
+            _ => fingerprint.columns = fact,
+        }
+    }
+    Ok(fingerprints)
+}
+
+pub(super) fn partitions(fingerprint: &Fingerprint) -> impl Iterator<Item = u32> {
+    fingerprint.required.iter().filter_map(|fact| fact.strip_prefix(PARTITION)?.parse().ok())
+}
+
+pub(super) fn add_partition(fingerprint: &mut Fingerprint, oid: u32) {
+    fingerprint.required.insert(format!("{PARTITION}{oid}"));
+}
+
+/// Describes why the rows may have changed outside the log, if they may have.
+pub(super) fn find_unlogged_change(stored: &Fingerprint, current: &Fingerprint) -> Option<String> {
+    let removed = stored
+        .required
+        .difference(&current.required)
+        .last()
+        .map(|fact| format!("{fact} was changed or removed"));
+    let added = current.fills.difference(&stored.fills).next().map(|fact| format!("{fact} was added"));
+    // TRUNCATE and VACUUM FULL replace the files too, but leave the columns alone.
+    let was_rewritten = !stored.files.is_subset(&current.files) && stored.columns != current.columns;
+    removed.or(added).or_else(|| was_rewritten.then(|| "a migration has rewritten its rows".to_owned()))
+}

@@ -1,0 +1,77 @@
+//! What a sink must be able to do with its tables.
+
+use message::change::RowChange;
+use records::RowError;
+use serde::{Deserialize, Serialize};
+use streaming_records::SourceColumns;
+
+use crate::{Position, state};
+
+/// What a copy stores together with its rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CopyState {
+    /// The position of the last message that it has.
+    pub position: Position,
+    /// The offset after that message.
+    pub offset: i64,
+    /// The columns and the key.
+    pub columns: SourceColumns,
+    /// The number of rows that were rejected since the snapshot started.
+    pub rejected: u64,
+}
+
+impl CopyState {
+    /// Returns the text to store.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be serialized.
+    pub fn to_json(&self) -> cli::Result<String> {
+        state::encode(self)
+    }
+
+    /// Parses a stored text.
+    ///
+    /// # Errors
+    /// Fails if it is damaged, or from a newer release.
+    pub fn from_json(json: &str) -> cli::Result<Self> {
+        state::decode(json.as_bytes(), "reading the copy's position")
+    }
+}
+
+/// A change of a table.
+#[derive(Debug)]
+pub enum Change<'a> {
+    /// An insert, update or delete.
+    Row(Box<RowChange<'a>>),
+    /// The removal of all rows.
+    Truncate,
+}
+
+/// The index and the problem of each row that a copy cannot take.
+pub type Rejected = Vec<(usize, RowError)>;
+
+/// The tables of a sink, by their topics. Readers see nothing before [`Copies::commit`].
+#[expect(clippy::missing_errors_doc, reason = "any error stops that table for a while")]
+pub trait Copies {
+    /// Fails if the whole store is unavailable, which ends the run.
+    fn check_connection(&mut self) -> cli::Result<()>;
+    /// Reads a copy's state; `None` if the copy is missing or was replaced. Fails if the table is somebody else's.
+    fn state(&mut self, topic: &str) -> cli::Result<Option<CopyState>>;
+    /// Starts to replace all rows. Other tables are written before this one is committed.
+    fn begin_snapshot(&mut self, topic: &str, columns: &SourceColumns) -> cli::Result<()>;
+    /// Adds rows to that snapshot.
+    fn append(&mut self, topic: &str, rows: &[&str]) -> cli::Result<Rejected>;
+    /// Adds the missing columns, and applies changes in order. Fails unless the copy's state is still `base`.
+    fn apply(
+        &mut self,
+        topic: &str,
+        base: &CopyState,
+        columns: &SourceColumns,
+        changes: &[Change],
+    ) -> cli::Result<Rejected>;
+    /// Commits the snapshot or the changes, together with the new state.
+    fn commit(&mut self, topic: &str, state: &CopyState) -> cli::Result<()>;
+    /// Discards what is not committed.
+    fn abort(&mut self, topic: &str);
+}

@@ -1,0 +1,173 @@
+//! Judges the state of a capture and its sinks.
+
+use pipeline::{Sink, Size, Span};
+use records::{Finding, Rule, Severity, Status};
+
+use crate::{Heartbeat, Problem, State, Stream, TableState, now_ms};
+
+const TOOL: &str = "db-capture";
+const SILENT: Rule = Rule::new(TOOL, "step-silent", Severity::High, "the step makes no progress")
+    .fix("start it, and read its log");
+const SLOT: Rule =
+    Rule::new(TOOL, "slot-size", Severity::High, "the slot's log may fill the database's disk")
+        .fix("end the long transactions in pg_stat_activity, or raise watch.slot_max");
+const STOPPED: Rule = Rule::new(TOOL, "table-stopped", Severity::High, "the table is stopped");
+const REJECTS: Rule = Rule::new(TOOL, "table-rejects", Severity::Medium, "rows were rejected");
+const INCOMPLETE: Rule = Rule::new(TOOL, "copy-incomplete", Severity::High, "the copy lacks rows");
+const COPYING: Rule =
+    Rule::new(TOOL, "table-copying", Severity::Low, "the table is being copied").fix("wait");
+const LIMITED: Rule = Rule::new(TOOL, "table-limit", Severity::Low, "the table's copies have a limit");
+
+const DEFAULT_SLOT_MAX: Size = Size { bytes: 10 << 30 };
+/// The least time without a heartbeat that counts: three of them.
+const MIN_SILENCE_MS: u64 = 30_000;
+/// The longest pause between two scheduled runs, unless the document tells.
+const DEFAULT_PAUSE_MS: u64 = 25 * 3_600_000;
+
+impl Stream<'_> {
+    /// Returns what is wrong with the source and with these sinks. `document` is the pipeline's path, for the remedies.
+    pub fn findings<'s>(
+        &self,
+        state: &State,
+        sinks: impl Iterator<Item = &'s Sink>,
+        document: &str,
+    ) -> Vec<Finding> {
+        let mut report = Report { stream: self, state, document, findings: Vec::new() };
+        report.check_heartbeat(&self.capture.name, state.source.heartbeat);
+        let max = self.pipeline.watch.slot_max.unwrap_or(DEFAULT_SLOT_MAX);
+        if let Some(bytes) = state.source.retained_bytes.filter(|bytes| *bytes > max.bytes) {
+            report
+                .add(&SLOT, Status::Fail, &self.capture.name, format!("{} MiB", bytes >> 20))
+                .want(format!("at most {max}"));
+        }
+        state.tables.iter().for_each(|(name, table)| report.check_table(name, table));
+        sinks.for_each(|sink| report.check_sink(sink.name()));
+        report.findings
+    }
+
+    /// Returns the command that copies a table again.
+    pub fn resnapshot_command(&self, table: &str, document: &str) -> String {
+        let [table, document] = [table, document].map(quoting::shell_word);
+        format!("db-capture resnapshot --pipeline {document} --step {} --table {table}", self.capture.name)
+    }
+
+    /// Returns the finding for a sink that lacks rows of a table.
+    pub fn incomplete_copy(&self, sink: &str, table: &str, reason: &str, document: &str) -> Finding {
+        let fix = format!(
+            "the steps repair this by themselves; if it lasts: {}",
+            self.resnapshot_command(table, document)
+        );
+        Finding {
+            fix: Some(fix),
+            ..INCOMPLETE.finding(&format!("{sink}/{table}"), Status::Fail).with_current(reason)
+        }
+    }
+
+    /// Returns the time for which a step may make no progress, in milliseconds.
+    pub fn patience_ms(&self) -> u64 {
+        self.pipeline.watch.lag_for.ms.max(MIN_SILENCE_MS)
+    }
+}
+
+struct Report<'a> {
+    stream: &'a Stream<'a>,
+    state: &'a State,
+    document: &'a str,
+    findings: Vec<Finding>,
+}
+
+impl Report<'_> {
+    fn add(&mut self, rule: &Rule, status: Status, target: &str, current: impl ToString) -> &mut Finding {
+        let index = self.findings.len();
+        self.findings.push(rule.finding(target, status).with_current(current));
+        &mut self.findings[index]
+    }
+
+    fn check_heartbeat(&mut self, step: &str, Heartbeat { at_ms, is_finished }: Heartbeat) {
+        let pipeline = self.stream.pipeline;
+        let two_runs =
+            pipeline.schedule.as_ref().and_then(|schedule| Some(schedule.every?.ms.saturating_mul(2)));
+        let pause_ms = pipeline.watch.freshness.map(|span| span.ms).or(two_runs).unwrap_or(DEFAULT_PAUSE_MS);
+        let failure = self.state.failures.get(step).filter(|(failed_at_ms, _)| *failed_at_ms > at_ms);
+        let max_ms =
+            self.stream.patience_ms().max(if is_finished && failure.is_none() { pause_ms } else { 0 });
+        let age_ms = now_ms().saturating_sub(at_ms);
+        let status = if age_ms > max_ms { Status::Fail } else { Status::Warn };
+        match failure {
+            Some((_, problem)) => {
+                self.add(&SILENT, status, step, &problem.message).fix.clone_from(&problem.fix);
+            }
+            None if at_ms == 0 => _ = self.add(&SILENT, status, step, "it has never run"),
+            None if age_ms > max_ms => {
+                _ = self.add(
+                    &SILENT,
+                    status,
+                    step,
+                    format!("no heartbeat for {}", Span::from_millis(age_ms / 1000 * 1000)),
+                );
+            }
+            None => {}
+        }
+    }
+
+    fn check_table(&mut self, name: &str, table: &TableState) {
+        let target = format!("{}/{name}", self.stream.capture.name);
+        if table.dropped_at_ms.is_some() && table.problem.is_none() {
+            self.add(
+                &LIMITED,
+                Status::Warn,
+                &target,
+                "it was dropped or renamed; its copies keep their rows",
+            )
+            .fix("drop them if nobody needs them");
+            return;
+        }
+        let is_requested = self.state.requests.get(name).is_some_and(|id| *id != table.request);
+        if let Some(problem) = &table.problem {
+            self.add_problem(&target, name, problem);
+        } else if let Some(reason) = table.stale.as_deref().or(is_requested.then_some("on request")) {
+            self.add(&COPYING, Status::Warn, &target, reason);
+        }
+        self.add_rejects(&target, name, &table.topic, table.rejected);
+        for note in &table.notes {
+            self.add(&LIMITED, Status::Warn, &target, &note.message).fix.clone_from(&note.fix);
+        }
+    }
+
+    fn check_sink(&mut self, sink: &str) {
+        let Some(reported) = self.state.sinks.get(sink) else {
+            return self.check_heartbeat(sink, Heartbeat::default());
+        };
+        self.check_heartbeat(sink, reported.heartbeat);
+        for (name, table) in self.state.tables.iter().filter(|(_, table)| table.dropped_at_ms.is_none()) {
+            let (target, copy) =
+                (format!("{sink}/{name}"), reported.copies.get(&table.topic).cloned().unwrap_or_default());
+            if let Some(problem) = &copy.problem {
+                self.add_problem(&target, name, problem);
+            } else if copy.gap.is_some() {
+                let reason = "messages were deleted before the sink read them";
+                self.findings.push(self.stream.incomplete_copy(sink, name, reason, self.document));
+            } else if copy.snapshot != table.snapshot {
+                self.add(&COPYING, Status::Warn, &target, "the last snapshot is not loaded yet");
+            }
+            self.add_rejects(&target, name, &table.topic, copy.rejected);
+        }
+    }
+
+    fn add_problem(&mut self, target: &str, table: &str, problem: &Problem) {
+        let may_pass = problem
+            .transient_since_ms
+            .is_some_and(|since| now_ms().saturating_sub(since) <= self.stream.patience_ms());
+        let fix = problem.fix.clone().unwrap_or_else(|| self.stream.resnapshot_command(table, self.document));
+        self.add(&STOPPED, if may_pass { Status::Warn } else { Status::Fail }, target, &problem.message)
+            .fix(fix);
+    }
+
+    fn add_rejects(&mut self, target: &str, table: &str, topic: &str, count: u64) {
+        if count > 0 {
+            let fix =
+                format!("remove the cause, then: {}", self.stream.resnapshot_command(table, self.document));
+            self.add(&REJECTS, Status::Fail, target, format!("{count} in topic {topic}.reject")).fix(fix);
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The topics of a capture, for the commands that write, copy and check them.
+//!
+//! Each table has a topic, whose first partition holds its change records in one order: a snapshot, the changes
+//! since, perhaps another snapshot, and so on. [`Marks`] in the headers number the messages and carry the columns, so
+//! a sink can prove that it has missed none.
+//!
+//! A compacted topic holds the [`State`]: the source's position, which it commits together with the records, each
+//! step's heartbeat and problems, and the requests for snapshots. So no step needs a disk, and the steps can be checked
+//! and repaired from anywhere.
+//!
+//! [`follow`] keeps a sink's [`Copies`] up to date, and [`Stream::findings`] judges the state.
+
+mod cleaning;
+mod follower;
+mod health;
+mod marks;
+mod state;
+mod stream;
+
+pub use cleaning::{Cleaned, clean, cleaned_columns};
+pub use follower::{Change, Copies, CopyState, FollowOptions, Rejected, follow};
+pub use marks::{Marks, Position};
+pub use state::{
+    CopyStatus, Entry, Heartbeat, Problem, SinkState, SourceState, State, StateReader, TableState, now_ms,
+};
+pub use stream::{HEARTBEAT_INTERVAL, MAX_MESSAGE_BYTES, Stream, Writer, copy_name};

@@ -1,0 +1,289 @@
+//! The entries of the state topic, and their reader.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use cli::{Context, Error};
+use fault::FaultKind;
+use kafka::{Consumer, Event, Isolation, TopicPartition};
+use serde::{Deserialize, Serialize};
+use streaming_records::{Bookmark, LogPosition, SourceColumns};
+
+use crate::{Position, Stream};
+
+/// The version of the entries, and of a copy's state.
+pub(crate) const FORMAT_VERSION: u32 = 1;
+
+/// Returns the time in milliseconds since 1970.
+pub fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok()).unwrap_or_default()
+}
+
+/// The last sign of progress of a step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heartbeat {
+    /// Its time, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// Whether it was the end of a scheduled run.
+    pub is_finished: bool,
+}
+
+/// Something that a person should know.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Problem {
+    /// What is wrong.
+    pub message: String,
+    /// What to do; `None` if a new snapshot is all that it takes.
+    pub fix: Option<String>,
+    /// Since when it has lasted, if it may pass by itself.
+    pub transient_since_ms: Option<u64>,
+}
+
+impl Problem {
+    /// Describes an error, which may continue an `earlier` problem.
+    pub fn from_error(error: &Error, earlier: Option<&Self>) -> Self {
+        let since = earlier.and_then(|problem| problem.transient_since_ms).unwrap_or_else(now_ms);
+        Self {
+            message: error.to_string(),
+            fix: Some(error.hint_text().unwrap_or("remove the cause; the step retries by itself").to_owned()),
+            transient_since_ms: (error.kind() == FaultKind::Unavailable).then_some(since),
+        }
+    }
+}
+
+/// The progress of the source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SourceState {
+    /// Its last sign of progress.
+    pub heartbeat: Heartbeat,
+    /// Its position in the database's log.
+    pub log: Option<LogPosition>,
+    /// The size of the log that its slot retains.
+    pub retained_bytes: Option<u64>,
+    /// The position of each topic's last message.
+    pub positions: BTreeMap<String, Position>,
+}
+
+/// What the source knows about a table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TableState {
+    /// Its topic; empty until the source has found that to be unused.
+    pub topic: String,
+    /// The ID of its last complete snapshot; 0 if there is none.
+    pub snapshot: u64,
+    /// A hash of the document's settings for that snapshot.
+    pub settings: String,
+    /// The ID of the last request that a snapshot has served.
+    pub request: u64,
+    /// The columns that were last published, before cleaning.
+    pub columns: SourceColumns,
+    /// Set while its changes are read from the log.
+    pub bookmark: Option<Bookmark>,
+    /// The reason why it needs a snapshot.
+    pub stale: Option<String>,
+    /// A reason, found in the log, why its changes cannot be read from there.
+    pub unsupported: Option<String>,
+    /// The reason why it is stopped.
+    pub problem: Option<Problem>,
+    /// The limits of its copies.
+    pub notes: Vec<Problem>,
+    /// The number of rows that were rejected since the snapshot started.
+    pub rejected: u64,
+    /// The time at which it was found to be dropped.
+    pub dropped_at_ms: Option<u64>,
+}
+
+/// The progress of a sink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SinkState {
+    /// Its last sign of progress.
+    pub heartbeat: Heartbeat,
+    /// Its copies, by topic.
+    pub copies: BTreeMap<String, CopyStatus>,
+}
+
+/// What a sink reports about a copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CopyStatus {
+    /// The ID of the snapshot that it has; 0 if there is none.
+    pub snapshot: u64,
+    /// The ID of a snapshot of which, or after which, messages are missing. This asks the source for another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gap: Option<u64>,
+    /// The reason why it is stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Problem>,
+    /// The number of rows that were rejected since that snapshot started.
+    pub rejected: u64,
+}
+
+/// A message of the state topic. It replaces the earlier ones of its kind and name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Entry {
+    /// The progress of the source.
+    Source(Box<SourceState>),
+    /// A table, by its name; `None` forgets it.
+    Table(String, Option<Box<TableState>>),
+    /// The progress of a sink, by its name.
+    Sink(String, SinkState),
+    /// A person's request for the snapshot of a table, with its ID.
+    Request(String, u64),
+    /// The error that has ended a step, with its time.
+    Failure(String, u64, Problem),
+}
+
+/// A value with the version of its format.
+#[derive(Serialize, Deserialize)]
+struct Versioned<T> {
+    version: u32,
+    value: T,
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> cli::Result<String> {
+    serde_json::to_string(&Versioned { version: FORMAT_VERSION, value }).invalid("writing the state")
+}
+
+pub(crate) fn decode<T: serde::de::DeserializeOwned>(json: &[u8], context: &str) -> cli::Result<T> {
+    let Versioned { version, value: serde::de::IgnoredAny } =
+        serde_json::from_slice(json).invalid(context)?;
+    if version > FORMAT_VERSION {
+        return Err(Error::invalid(context, format!("written by a newer release (version {version})"))
+            .hint("use the newer release"));
+    }
+    serde_json::from_slice(json).map(|Versioned { value, .. }| value).invalid(context)
+}
+
+impl Entry {
+    pub(crate) fn key(&self) -> String {
+        match self {
+            Self::Source(_) => "source/".to_owned(),
+            Self::Table(name, _) => format!("table/{name}"),
+            Self::Sink(name, _) => format!("sink/{name}"),
+            Self::Request(name, _) => format!("request/{name}"),
+            Self::Failure(name, ..) => format!("failure/{name}"),
+        }
+    }
+}
+
+/// The latest entries of the state topic.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    /// The progress of the source.
+    pub source: SourceState,
+    /// The tables, by name.
+    pub tables: BTreeMap<String, TableState>,
+    /// The sinks, by name.
+    pub sinks: BTreeMap<String, SinkState>,
+    /// The ID of the last request for each table.
+    pub requests: BTreeMap<String, u64>,
+    /// The time and the error of each step's last failure.
+    pub failures: BTreeMap<String, (u64, Problem)>,
+}
+
+impl State {
+    fn apply(&mut self, key: &str, value: Option<&[u8]>, context: &str) -> cli::Result<()> {
+        match (key.split_once('/'), value) {
+            (Some(("table", name)), None) => _ = self.tables.remove(name),
+            (Some(("source" | "table" | "sink" | "request" | "failure", _)), Some(json)) => {
+                match decode(json, context)? {
+                    Entry::Source(source) => self.source = *source,
+                    Entry::Table(name, table) => self.tables.extend(table.map(|table| (name, *table))),
+                    Entry::Sink(name, sink) => _ = self.sinks.insert(name, sink),
+                    Entry::Request(name, id) => _ = self.requests.insert(name, id),
+                    Entry::Failure(name, at_ms, problem) => _ = self.failures.insert(name, (at_ms, problem)),
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// Follows the state topic.
+pub struct StateReader {
+    consumer: Consumer,
+    context: String,
+    /// The state as of the last read.
+    pub state: State,
+}
+
+impl StateReader {
+    /// Reads all that is committed. Returns `None` if there is no state topic yet.
+    ///
+    /// # Errors
+    /// Fails if the brokers are unavailable, or an entry cannot be read.
+    pub fn open(stream: &Stream) -> cli::Result<Option<Self>> {
+        let partitions = [TopicPartition::new(&stream.state_topic(), 0)];
+        let context = format!("reading topic {}", partitions[0].topic);
+        match stream.cluster.wait_for_topic(&partitions[0].topic) {
+            Err(kafka::Error::NoSuchTopic(_)) => return Ok(None),
+            result => result.context(&context)?,
+        };
+        let start = stream.cluster.start_offsets(&partitions).context(&context)?;
+        let end = stream.cluster.settled_end_offsets(&partitions).context(&context)?;
+        let consumer =
+            Consumer::assigned(&stream.connection, None, Isolation::Committed, &start).context(&context)?;
+        let mut reader = Self { consumer, context, state: State::default() };
+        reader.read_until(
+            if start == end { 0 } else { end[&partitions[0]] },
+            stream.connection.request_timeout(),
+        )?;
+        Ok(Some(reader))
+    }
+
+    /// Takes the entries that have arrived.
+    ///
+    /// # Errors
+    /// Fails if the topic was deleted, or an entry cannot be read.
+    pub fn refresh(&mut self) -> cli::Result<()> {
+        self.read_until(0, Duration::ZERO)
+    }
+
+    fn read_until(&mut self, end: i64, timeout: Duration) -> cli::Result<()> {
+        let (mut latest, mut next_offset, mut received_at) = (BTreeMap::new(), 0, Instant::now());
+        loop {
+            let wait = Duration::from_millis(if next_offset < end { 50 } else { 0 });
+            match self.consumer.poll(wait).context(&self.context)? {
+                Event::Message(message) => {
+                    (next_offset, received_at) = (message.offset() + 1, Instant::now());
+                    latest.insert(
+                        message.key().unwrap_or_default().to_vec(),
+                        message.value().map(<[u8]>::to_vec),
+                    );
+                }
+                Event::PartitionEof(_, offset) => next_offset = offset,
+                _ if next_offset >= end => break,
+                _ if received_at.elapsed() > timeout => {
+                    return Err(self.consumer.explain(kafka::Error::Timeout)).context(&self.context);
+                }
+                _ => {}
+            }
+        }
+        latest.iter().try_for_each(|(key, value)| {
+            self.state.apply(&String::from_utf8_lossy(key), value.as_deref(), &self.context)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_newer_entry_and_ignores_a_foreign_one() {
+        let mut state = State::default();
+        state
+            .apply("request/t", Some(br#"{"version":1,"value":{"request":["t",7]},"later":0}"#), "")
+            .unwrap();
+        state.apply("", Some(b"just a test"), "").unwrap();
+        let error = state.apply("request/t", Some(br#"{"version":2,"value":8}"#), "").unwrap_err();
+        assert!(error.to_string().contains("newer release"));
+        assert_eq!(state.requests["t"], 7);
+    }
+}

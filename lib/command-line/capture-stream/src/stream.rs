@@ -1,0 +1,233 @@
+//! The names and the creation of a capture's topics, and the writing of their messages.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cli::{Context, Error};
+use kafka::{Cluster, Connection, NewTopic, OutgoingMessage, Partitioner, Producer};
+use pipeline::{Capture, Pipeline};
+use records::Reject;
+
+use crate::marks::{COLUMNS_HEADER, POSITION_HEADER};
+use crate::{Entry, Marks, Problem, State, StateReader, now_ms, state};
+
+/// The interval at which an idle step shows that it is alive.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// The size limit of a message in the topics that are created here.
+pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
+/// The size above which a reject record goes without its row, to fit any topic.
+const MAX_REJECT_BYTES: usize = 900_000;
+
+/// Returns the name of a topic's table in a lake or a warehouse.
+pub fn copy_name(topic: &str) -> String {
+    topic.replace(['.', '-'], "_").to_lowercase()
+}
+
+/// A capture of a pipeline, and the connection to its brokers.
+pub struct Stream<'a> {
+    /// The pipeline.
+    pub pipeline: &'a Pipeline,
+    /// The capture.
+    pub capture: &'a Capture,
+    /// `PIPELINE.CAPTURE`.
+    pub name: String,
+    /// The settings for further clients.
+    pub connection: Connection,
+    /// The client for metadata and offsets.
+    pub cluster: Cluster,
+}
+
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "each method fails if the brokers are unavailable or refuse it"
+)]
+impl<'a> Stream<'a> {
+    /// Creates the clients for a capture.
+    pub fn new(pipeline: &'a Pipeline, capture: &'a Capture, connection: Connection) -> cli::Result<Self> {
+        let cluster = connection.cluster().context("connecting to Kafka")?;
+        Ok(Self {
+            pipeline,
+            capture,
+            name: format!("{}.{}", pipeline.name, capture.name),
+            connection,
+            cluster,
+        })
+    }
+
+    /// Finds a capture by its name, or else the only one.
+    pub fn find_capture(pipeline: &'a Pipeline, name: Option<&str>) -> cli::Result<&'a Capture> {
+        let only = pipeline.captures.first().filter(|_| pipeline.captures.len() == 1);
+        name.map_or(only, |name| pipeline.capture(name)).ok_or_else(|| {
+            let names: Vec<_> = pipeline.captures.iter().map(|capture| &*capture.name).collect();
+            match names.join(", ") {
+                names if names.is_empty() => Error::invalid("reading the pipeline", "it has no `captures`")
+                    .hint("bareplane init pipeline --url DATABASE writes a document with one"),
+                names => Error::invalid("reading arguments", "--step must name a capture")
+                    .hint(format!("there are: {names}")),
+            }
+        })
+    }
+
+    pub(crate) fn state_topic(&self) -> String {
+        format!("{}.state", self.name)
+    }
+
+    /// Reads the state, which is empty if no step has run yet.
+    pub fn read_state(&self) -> cli::Result<State> {
+        Ok(StateReader::open(self)?.map(|reader| reader.state).unwrap_or_default())
+    }
+
+    /// Creates the state topic if need be, and starts to follow it.
+    pub fn follow_state(&self) -> cli::Result<StateReader> {
+        // Only closed segments are compacted, and every check reads the whole topic.
+        let config =
+            [("cleanup.policy", "compact"), ("segment.bytes", "4194304"), ("min.compaction.lag.ms", "0")];
+        self.create_topic(
+            &self.state_topic(),
+            config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        )?;
+        StateReader::open(self)?
+            .ok_or_else(|| Error::unavailable(self.state_topic(), "the new topic is not visible yet"))
+    }
+
+    /// Creates the topic of a table or of its rejects, unless it exists.
+    pub fn create_table_topic(&self, topic: &str) -> cli::Result<()> {
+        let defaults =
+            [("cleanup.policy", "delete".to_owned()), ("max.message.bytes", MAX_MESSAGE_BYTES.to_string())];
+        let defaults = defaults.into_iter().map(|(name, value)| (name.to_owned(), value));
+        self.create_topic(topic, defaults.chain(self.capture.config.clone()).collect())
+    }
+
+    fn create_topic(&self, name: &str, config: BTreeMap<String, String>) -> cli::Result<()> {
+        let context = format!("creating topic {name}");
+        match self.cluster.topic(name) {
+            Err(kafka::Error::NoSuchTopic(_)) if self.pipeline.topics.contains_key(name) => {
+                return Err(
+                    Error::invalid(context, "the document declares it").hint("run kafka-topics apply")
+                );
+            }
+            Err(kafka::Error::NoSuchTopic(_)) => {}
+            result => return result.map(drop).context(context),
+        }
+        let brokers = self.cluster.broker_count().context(&context)?.min(3);
+        let replicas = self.capture.replicas.or(brokers.try_into().ok()).unwrap_or(1);
+        let topic = NewTopic { name: name.to_owned(), partitions: 1, replicas, config };
+        match self.connection.admin().and_then(|admin| admin.create_topic(&topic)) {
+            Ok(()) | Err(kafka::Error::TopicExists(_)) => {
+                self.cluster.wait_for_topic(name).map(drop).context(context)
+            }
+            result => result.context(context),
+        }
+    }
+
+    /// Stores the error that ends a step, for the health check. If that fails too, the missing heartbeat tells.
+    pub fn report_failure(&self, step: &str, error: &Error) {
+        let connection = self.connection.clone().timeout(Duration::from_secs(3));
+        if let Ok(producer) = Producer::open(&connection, Partitioner::Murmur2, None, MAX_MESSAGE_BYTES) {
+            let writer = Writer { stream: self, producer, is_transactional: false };
+            let entry = Entry::Failure(step.to_owned(), now_ms(), Problem::from_error(error, None));
+            _ = writer.put(&entry).and_then(|()| writer.commit());
+        }
+    }
+}
+
+/// Writes to the topics of a capture.
+pub struct Writer<'a> {
+    stream: &'a Stream<'a>,
+    producer: Producer,
+    is_transactional: bool,
+}
+
+const CONTEXT: &str = "writing to Kafka";
+
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "each method fails if the brokers are unavailable or refuse it"
+)]
+impl<'a> Writer<'a> {
+    /// Creates a writer without transactions.
+    pub fn plain(stream: &'a Stream) -> cli::Result<Self> {
+        let producer = Producer::open(&stream.connection, Partitioner::Murmur2, None, MAX_MESSAGE_BYTES)
+            .context(CONTEXT)?;
+        Ok(Self { stream, producer, is_transactional: false })
+    }
+
+    /// Creates the source's writer. No earlier one can commit after this.
+    pub fn transactional(stream: &'a Stream) -> cli::Result<Self> {
+        // A database's transaction is not split, so this is the longest timeout that brokers allow by default.
+        let connection =
+            stream.connection.clone().set_default("transaction.timeout.ms", "900000").context(CONTEXT)?;
+        let producer =
+            Producer::open(&connection, Partitioner::Murmur2, Some(&stream.name), MAX_MESSAGE_BYTES)
+                .context(CONTEXT)?;
+        producer.init_transactions().context(CONTEXT)?;
+        Ok(Self { stream, producer, is_transactional: true })
+    }
+
+    fn send(&self, message: OutgoingMessage) -> cli::Result<()> {
+        if self.is_transactional {
+            self.producer.begin().context(CONTEXT)?;
+        }
+        self.producer.send(&OutgoingMessage { partition: Some(0), ..message }).context(CONTEXT)
+    }
+
+    /// Writes a change record.
+    pub fn publish(&self, topic: &str, key: Option<&[u8]>, record: &[u8], marks: &Marks) -> cli::Result<()> {
+        let position = marks.position_header(&self.stream.name);
+        let columns = marks.columns.as_ref().map(serde_json::to_vec).transpose().invalid(CONTEXT)?;
+        let headers = [(POSITION_HEADER, Some(position.as_bytes())), (COLUMNS_HEADER, columns.as_deref())];
+        let headers = if columns.is_some() { &headers[..] } else { &headers[..1] };
+        self.send(OutgoingMessage { topic, key, value: Some(record), headers, ..OutgoingMessage::default() })
+    }
+
+    /// Writes an entry of the state.
+    pub fn put(&self, entry: &Entry) -> cli::Result<()> {
+        let (topic, key, json) = (self.stream.state_topic(), entry.key(), state::encode(entry)?);
+        let value = Some(json.as_bytes()).filter(|_| !matches!(entry, Entry::Table(_, None)));
+        self.send(OutgoingMessage {
+            topic: &topic,
+            key: Some(key.as_bytes()),
+            value,
+            ..OutgoingMessage::default()
+        })
+    }
+
+    /// Writes rows to the reject topic of `topic`, with the step's name as their key.
+    pub fn reject(&self, step: &str, topic: &str, rejects: Vec<Reject>) -> cli::Result<()> {
+        let Some(first) = rejects.first() else { return Ok(()) };
+        let topic = Pipeline::reject_topic(topic);
+        cli::warn(format!("{} rows go to {topic}; the first: {}", rejects.len(), first.error));
+        self.stream.create_table_topic(&topic)?;
+        for reject in rejects {
+            let mut json = serde_json::to_vec(&reject).invalid(CONTEXT)?;
+            if json.len() > MAX_REJECT_BYTES {
+                json = serde_json::to_vec(&Reject { row: None, row_text: None, row_b64: None, ..reject })
+                    .invalid(CONTEXT)?;
+            }
+            self.send(OutgoingMessage {
+                topic: &topic,
+                key: Some(step.as_bytes()),
+                value: Some(&json),
+                ..OutgoingMessage::default()
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Whether the source has written anything since its last commit.
+    pub fn has_uncommitted(&self) -> bool {
+        self.producer.in_transaction()
+    }
+
+    /// Waits until all that was written is durable and visible.
+    pub fn commit(&self) -> cli::Result<()> {
+        if self.has_uncommitted() { self.producer.commit() } else { self.producer.flush() }.context(CONTEXT)
+    }
+}
+
+impl Drop for Writer<'_> {
+    /// An open transaction would hold up the readers until its timeout, or the next start.
+    fn drop(&mut self) {
+        _ = self.producer.abort();
+    }
+}

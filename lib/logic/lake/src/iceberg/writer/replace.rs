@@ -1,0 +1,60 @@
+//! Replaces all rows of a table, and its columns and key with them, in one commit.
+
+use std::sync::Arc;
+
+use iceberg_spec::{Field, Type};
+
+use super::{TableWriter, cells_of};
+use crate::iceberg::data_writer::DataWriter;
+use crate::iceberg::layout::{Layout, column_type};
+use crate::iceberg::logical_type::assign_ids;
+use crate::iceberg::{Result, TableDefinition, evolution};
+
+impl TableWriter {
+    /// Starts to replace the rows by those of [`Self::append`]. The columns that `definition` lacks stay, for the
+    /// sake of their readers. Nothing may be pending.
+    ///
+    /// # Errors
+    /// Fails if the definition is invalid, or does not fit the table's partitioning.
+    pub fn replace(&mut self, definition: &TableDefinition) -> Result<()> {
+        let mut schema = self.layout.schema.clone();
+        schema.fields.iter_mut().for_each(|field| field.required = false);
+        for mut wanted in definition.initial_layout()?.0.fields {
+            match schema.fields.iter_mut().find(|field| field.name == wanted.name) {
+                Some(field) if has_same_type(field, &wanted) => field.required = wanted.required,
+                existing => {
+                    assign_ids(std::slice::from_mut(&mut wanted), true, &mut self.last_column_id);
+                    match existing {
+                        Some(field) => *field = wanted,
+                        None => schema.fields.push(wanted),
+                    }
+                }
+            }
+        }
+        schema.identifier_field_ids = evolution::key_field_ids(&schema, definition.key)?;
+        self.layout = Arc::new(Layout::new(schema, self.layout.spec.clone())?);
+        self.key_cells = cells_of(&self.layout, &self.layout.schema.identifier_field_ids);
+        self.appended = DataWriter::new(&self.table, &self.layout, self.target_bytes);
+        self.reset();
+        Ok(())
+    }
+
+    /// Writes the appended rows to files, which frees their memory.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be written.
+    pub fn finish_files(&mut self) -> Result<()> {
+        self.staged.extend(self.appended.finish()?);
+        Ok(())
+    }
+}
+
+/// Compares types without the IDs of a list's elements.
+fn has_same_type(left: &Field, right: &Field) -> bool {
+    match (&left.field_type, &right.field_type) {
+        (Type::List(_), Type::List(_)) => {
+            has_same_type(&left.field_type.children()[0], &right.field_type.children()[0])
+        }
+        (left_type, right_type) => left_type == right_type && column_type(left) == column_type(right),
+    }
+}

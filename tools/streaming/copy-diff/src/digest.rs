@@ -1,0 +1,151 @@
+//! Gives a row the same hash and key, in whichever notation a database or a lake returns it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use message::change::json_text;
+use ndjson::Value;
+use streaming_records::SourceColumns;
+use values::{number, time};
+
+const NULL: &str = "null";
+/// JSON that is nested deeper is compared as text.
+const MAX_DEPTH: usize = 100;
+
+pub(crate) struct Digester<'a> {
+    /// The index of each column, and the type of its values or of their elements.
+    columns: HashMap<&'a str, (usize, &'a str)>,
+    key: Vec<&'a String>,
+}
+
+impl<'a> Digester<'a> {
+    pub(crate) fn new(source: &'a SourceColumns) -> Self {
+        let columns = source.columns.iter().enumerate().map(|(index, (name, column_type))| {
+            let element_type = source.logical_types.get(name).and_then(|logical| logical["list"].as_str());
+            (&**name, (index, element_type.unwrap_or(column_type)))
+        });
+        Self {
+            columns: columns.collect(),
+            key: if source.key.is_empty() { source.names().collect() } else { source.key.iter().collect() },
+        }
+    }
+
+    fn values(&self, row: &[u8]) -> Vec<String> {
+        let mut values = vec![NULL.to_owned(); self.columns.len()];
+        let parsed = ndjson::for_each_field(row, |name, value| {
+            if let Some((index, column_type)) = self.columns.get(&*name.decode()) {
+                values[*index] = canonical(value, column_type, 0);
+            }
+        });
+        values.extend(parsed.is_err().then(|| String::from_utf8_lossy(row).into_owned()));
+        values
+    }
+
+    pub(crate) fn hash(&self, row: &[u8]) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        self.values(row).hash(&mut hasher);
+        hasher.finish()
+    }
+
+    /// Returns the key as a JSON object.
+    pub(crate) fn key(&self, row: &[u8]) -> String {
+        let values = self.values(row);
+        object(self.key.iter().filter_map(|name| Some((*name, &values[self.columns.get(name.as_str())?.0]))))
+    }
+}
+
+/// PostgreSQL cannot store a zero byte.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text.replace('\0', "\u{fffd}")).to_string()
+}
+
+fn object<'a>(fields: impl Iterator<Item = (&'a String, &'a String)>) -> String {
+    format!(
+        "{{{}}}",
+        fields.map(|(name, json)| format!("{}:{json}", quoted(name))).collect::<Vec<_>>().join(",")
+    )
+}
+
+fn canonical(value: Value, column_type: &str, depth: usize) -> String {
+    let text = value.text().unwrap_or_else(|| json_text(value).into());
+    match (value, column_type) {
+        (Value::Null | Value::Missing, _) => NULL.to_owned(),
+        (Value::Array(json), _) if depth < MAX_DEPTH => {
+            // The row has been scanned already.
+            let items: Vec<_> = ndjson::array_items(json)
+                .into_iter()
+                .flatten()
+                .map(|item| canonical(item, column_type, depth + 1))
+                .collect();
+            format!("[{}]", items.join(","))
+        }
+        (Value::Object(json), _) if depth < MAX_DEPTH => {
+            let mut fields = BTreeMap::new();
+            _ = ndjson::for_each_field(json.as_bytes(), |name, value| {
+                _ = fields.insert(name.decode().into_owned(), canonical(value, "json", depth + 1));
+            });
+            let undecoded = fields.get("b64").filter(|_| column_type == "string");
+            let bytes = undecoded
+                .and_then(|base64| data_encoding::BASE64.decode(base64.trim_matches('"').as_bytes()).ok());
+            bytes.map_or_else(|| object(fields.iter()), |bytes| quoted(&String::from_utf8_lossy(&bytes)))
+        }
+        (_, "timestamp" | "local-timestamp" | "date") => canonical_time(&text),
+        (_, "double") => {
+            text.parse::<f64>().map_or_else(|_| quoted(&text), |float| (float + 0.0).to_string())
+        }
+        (Value::Number(digit @ ("0" | "1")), "bool") => (digit == "1").to_string(),
+        (Value::Text(_), _)
+            if column_type.starts_with("decimal") && matches!(&*text, "NaN" | "Infinity" | "-Infinity") =>
+        {
+            NULL.to_owned()
+        }
+        (Value::Text(_), _) | (_, "string") => quoted(&text),
+        (Value::Number(digits), _) => number::canonical(digits).into_owned(),
+        _ => text.into_owned(),
+    }
+}
+
+fn canonical_time(text: &str) -> String {
+    let [first, last] = [(1, 1, 1), (9999, 12, 31)]
+        .map(|(year, month, day)| time::days_from_civil(year, month, day) * time::MICROS_PER_DAY);
+    let year = text.split('-').next().unwrap_or_default().parse::<u32>();
+    let exact = || {
+        time::parse_micros(text).or_else(|| Some(i64::from(time::parse_days(text)?) * time::MICROS_PER_DAY))
+    };
+    let micros = match year {
+        _ if text.starts_with('-') || text.ends_with(" BC") => Some(first),
+        _ if text == "infinity" => Some(last),
+        Ok(10_000..) => Some(last),
+        Ok(_) => exact(),
+        Err(_) => return quoted(text),
+    };
+    micros.map_or(NULL.to_owned(), |micros| {
+        let mut time = String::new();
+        time::write_rfc3339(micros.clamp(first, last), &mut time);
+        quoted(&time)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notations_are_equal_and_values_are_not() {
+        for (column_type, left, right, is_equal) in [
+            ("decimal", "1.50", "1.500000000", true),
+            ("int", "9007199254740993", "9007199254740992", false),
+            ("timestamp", r#""2026-01-01 08:00:00""#, r#""2026-01-01T08:00:00.000000Z""#, true),
+            ("timestamp", r#""2026-01-01T08:00:00Z""#, r#""2026-01-01T08:00:00.000001Z""#, false),
+            ("date", r#""infinity""#, r#""9999-12-31""#, true),
+            ("date", r#""0000-00-00""#, "null", true),
+            ("json", r#"{"a":[1.0], "b":"\u00e4"}"#, r#"{"b":"ä","a":[1]}"#, true),
+            ("json", r#""{}""#, "{}", false),
+            ("string", r#""null""#, "null", false),
+        ] {
+            let columns = SourceColumns::new([("v".to_owned(), column_type.to_owned(), None)]);
+            let hash = |json| Digester::new(&columns).hash(format!(r#"{{"v":{json}}}"#).as_bytes());
+            assert_eq!(hash(left) == hash(right), is_equal, "{left} {right}");
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Compares the copies of a database with their source.
+//!
+//! For each table of a capture and each of its sinks, it reads all rows of both sides, and compares their number and
+//! a checksum. The source's rows are cleaned first. If they differ, it names the keys.
+//!
+//! To compare all copies, and one table in one sink:
+//!
+//! ```sh
+//! $ copy-diff --format text pipeline.yaml
+//! $ copy-diff --step warehouse --table orders pipeline.yaml
+//! ```
+//!
+//! The document needs a capture; see db-capture(1):
+//!
+//! ```console
+//! $ copy-diff pipeline.yaml || echo "status $?"
+//! copy-diff: reading the pipeline: no such sink copies a capture
+//! hint: bareplane init pipeline --url DATABASE writes a document with one
+//! status 2
+//! ```
+//!
+//! # A database in use
+//! A copy is always a little behind. So a table that differs is read again, and its copy gets the time of `--wait` to
+//! catch up. Rows that change at the source meanwhile are counted, but not compared. Under Airflow, give it more than the
+//! time between two runs. This needs about 300 bytes of memory for each row of that table.
+//!
+//! # Values
+//! Numbers and times are compared by their value, and JSON without the order of its keys. A value that a copy cannot
+//! hold equals its substitute: a zero date, or NaN in a decimal, equals null, and a time outside the years 1 to 9999
+//! equals the nearest day inside. A rounded number is a difference. Columns that only the copy has are ignored. In a table
+//! without a key, the whole row counts as one. At most 20 keys of each kind are named.
+//!
+//! # Exit status
+//! 0 all copies equal their source; 1 one differs, or could not be read; 2 invalid argument or document; 3 Kafka or a
+//! database is unavailable: try again.
+
+// `sides` reads the rows, `digest` gives equal rows equal hashes, and `compare` finds the keys that differ.
+
+mod compare;
+mod digest;
+mod sides;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use capture_stream::{State, Stream};
+use clap::Parser;
+use cli::{Answer, Context, Error, Input, Out};
+use lake_options::Access;
+use pipeline::{Sink, Span};
+use process::StopSignal;
+use records::{Finding, Rule, Severity, Status};
+
+use crate::sides::{Copy, Database, SourceTable};
+
+#[derive(Parser)]
+struct Args {
+    /// Pipeline document
+    #[arg(long, value_name = "FILE")]
+    pipeline: Input,
+    /// Compare only the copies of this sink or capture
+    #[arg(long, value_name = "NAME")]
+    step: Option<String>,
+    /// Compare only this table; may be repeated
+    #[arg(long, value_name = "TABLE")]
+    table: Vec<String>,
+    /// How long a copy that differs may take to catch up [default: the sink's commit interval and 10s]
+    #[arg(long, value_name = "TIME")]
+    wait: Option<Span>,
+    #[command(flatten)]
+    brokers: kafka_options::BrokerArgs,
+    #[command(flatten)]
+    aws: aws_options::AwsArgs,
+    #[command(flatten)]
+    catalog: lake_options::CatalogArgs,
+}
+
+const EQUAL: Rule =
+    Rule::new("copy-diff", "copy-equal", Severity::High, "a copy must have the rows of its source");
+/// The time that a change may take, besides the sink's commit interval.
+const TRANSIT_TIME: Duration = Duration::from_secs(10);
+
+fn main() -> ExitCode {
+    cli::main(&cli::tool!(), run)
+}
+
+fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let pipeline = args.pipeline.parse_document(pipeline::parse)?;
+    let is_selected = |sink: &&Sink| {
+        sink.capture().is_some_and(|capture| {
+            args.step.as_deref().is_none_or(|step| step == capture || step == sink.name())
+        })
+    };
+    if !pipeline.sinks.iter().any(|sink| is_selected(&sink)) {
+        return Err(Error::invalid("reading the pipeline", "no such sink copies a capture")
+            .hint("bareplane init pipeline --url DATABASE writes a document with one"));
+    }
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
+    let stop = Arc::new(stop.context("catching signals")?);
+    let access =
+        Access { aws: &args.aws, catalog: &args.catalog, spool_dir: std::env::temp_dir(), stop: &stop };
+    let (mut is_equal, mut compared) = (true, Vec::new());
+    for sink in pipeline.sinks.iter().filter(is_selected) {
+        let capture = Stream::find_capture(&pipeline, sink.capture())?;
+        let stream = Stream::new(&pipeline, capture, args.brokers.connection(pipeline.kafka.as_ref())?)?;
+        let settings = &pipeline.databases[&capture.from];
+        let database = Database::new(&settings.url, settings.password.as_ref(), &stop)?;
+        let pair =
+            Pair { state: stream.read_state()?, copy: Copy::open(sink, &access)?, stream, database, sink };
+        let tables: std::collections::BTreeSet<_> =
+            pair.database.table_names()?.into_iter().chain(capture.named_tables().cloned()).collect();
+        for table in tables
+            .into_iter()
+            .filter(|name| capture.includes(name) && (args.table.is_empty() || args.table.contains(name)))
+        {
+            is_equal &= out.emit_findings([pair.compare(&table, args, &stop)?])? == Answer::Yes;
+            out.flush()?;
+            compared.push(table);
+        }
+    }
+    match args.table.iter().find(|name| !compared.contains(name)) {
+        Some(name) => Err(Error::invalid("reading --table", format!("no capture has a table {name}"))),
+        None if compared.is_empty() => {
+            Err(Error::invalid("reading the database", "`tables` selects no table"))
+        }
+        None => Ok(Answer::from(is_equal)),
+    }
+}
+
+/// A source and one of its sinks.
+struct Pair<'a> {
+    stream: Stream<'a>,
+    state: State,
+    database: Database,
+    sink: &'a Sink,
+    copy: Copy,
+}
+
+impl Pair<'_> {
+    fn compare(&self, table: &str, args: &Args, stop: &StopSignal) -> cli::Result<Finding> {
+        let target = format!("{}/{table}", self.sink.name());
+        let Some(state) = self.state.tables.get(table).filter(|state| state.snapshot > 0) else {
+            let fix = Some("kafka-lag names the reason".to_owned());
+            return Ok(Finding {
+                fix,
+                ..EQUAL.finding(&target, Status::Fail).with_current("it has not been published")
+            });
+        };
+        let wait =
+            args.wait.map_or(Duration::from(self.sink.commit_interval()) + TRANSIT_TIME, Duration::from);
+        let pause = || {
+            if stop.sleep(wait) {
+                Err(Error::unavailable("waiting for the copy", stop.reason()))
+            } else {
+                Ok(())
+            }
+        };
+        let outcome =
+            SourceTable::open(&self.database, table, self.stream.capture, state).and_then(|source| {
+                compare::compare(
+                    &source.cleaned_columns,
+                    &|on_row| source.read(on_row),
+                    &|on_row| self.copy.read(&state.topic, on_row),
+                    pause,
+                )
+            });
+        let finding = match outcome {
+            Ok(outcome) => EQUAL
+                .pass_if(&target, outcome.is_equal)
+                .with_current(outcome.copy)
+                .with_expected(outcome.source),
+            Err(error) if error.status() == 2 => EQUAL.unknown(&target, &error.to_string()),
+            Err(error) => return Err(error),
+        };
+        let fix =
+            finding.is_failing().then(|| self.stream.resnapshot_command(table, &args.pipeline.to_string()));
+        Ok(Finding { fix, ..finding })
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides whether a table may be published, and under which name.
+
+use capture_stream::copy_name;
+use pipeline::Capture;
+use streaming_records::SourceColumns;
+
+/// With a hash, a name then has PostgreSQL's limit.
+const MAX_PLAIN_NAME_BYTES: usize = 54;
+
+/// Returns the topic for a table, beside those that others have `taken`.
+pub(crate) fn topic_name<'a>(
+    capture: &Capture,
+    table: &str,
+    mut taken: impl Iterator<Item = &'a String>,
+) -> String {
+    let wanted = format!("{}{table}", capture.prefix.as_deref().unwrap_or_default());
+    let legal = wanted.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
+    // Kafka and lakes hide the names that start with these characters.
+    let name: String = legal.trim_start_matches(['_', '.', '-']).chars().take(MAX_PLAIN_NAME_BYTES).collect();
+    let copy = copy_name(&name);
+    let is_reserved = copy.ends_with("_reject") || copy.starts_with("bareplane_");
+    if name == wanted && !is_reserved && !taken.any(|other| copy_name(other) == copy) {
+        return name;
+    }
+    format!("{}-{}", if name.is_empty() { "table" } else { &name }, &files::sha256_hex(table.as_bytes())[..8])
+}
+
+/// Returns a table with masks of which `table`, which has no rules, may be a copy.
+pub(crate) fn find_masked_twin<'a>(
+    capture: &'a Capture,
+    table: &str,
+    columns: &SourceColumns,
+) -> Option<&'a String> {
+    let has_column = |name: &String| columns.names().any(|own| own.eq_ignore_ascii_case(name));
+    let twin =
+        capture.rules.iter().find(|(_, rules)| rules.has_masks() && rules.columns.iter().all(has_column));
+    twin.filter(|_| !capture.rules.contains_key(table)).map(|(name, _)| name)
+}
+
+/// Describes the change of a table that could break the readers of its copies, if there is one.
+pub(crate) fn find_breaking_change(before: &SourceColumns, after: &SourceColumns) -> Option<String> {
+    let only_in = |one: &SourceColumns, other: &SourceColumns| {
+        one.names().find(|name| other.type_of(name).is_none()).cloned()
+    };
+    let renamed = only_in(before, after)
+        .zip(only_in(after, before))
+        .map(|(old, new)| format!("the column {old} is gone, and {new} is new"));
+    let retyped = before.columns.iter().find_map(|(name, old)| {
+        let new = after.type_of(name)?;
+        let [old_detail, new_detail] =
+            [before, after].map(|table| table.logical_types.get(name).map(ToString::to_string));
+        let is_breaking = !can_hold(new, old) || old_detail != new_detail;
+        is_breaking.then(|| {
+            format!(
+                "the column {name} was {}, and is {}",
+                old_detail.as_ref().unwrap_or(old),
+                new_detail.as_deref().unwrap_or(new)
+            )
+        })
+    });
+    renamed.or(retyped).or_else(|| database::describe_key_change(Some(&before.key), &after.key))
+}
+
+/// Whether a type is of the same kind as an `old` one, and at least as wide.
+fn can_hold(new: &str, old: &str) -> bool {
+    // The digits before and after the point.
+    let digits = |name: &str| {
+        let (precision, scale) = name.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
+        let (precision, scale) = (precision.parse::<i32>().ok()?, scale.parse::<i32>().ok()?);
+        Some((precision - scale, scale))
+    };
+    match (digits(new), digits(old)) {
+        (Some(new), Some(old)) => new.0 >= old.0 && new.1 >= old.1,
+        (None, Some(_)) => new == "decimal",
+        _ => new == old || old == "int" && new.starts_with("decimal"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_added_dropped_and_widened_columns_are_compatible() {
+        let table = |columns: &str, key: &str| {
+            SourceColumns::parse(&format!(r#"{{"columns":{{"id":"int"{columns}}},"key":["{key}"]}}"#))
+                .unwrap()
+        };
+        let before = table(r#","n":"decimal(8,2)""#, "id");
+        for columns in ["", r#","n":"decimal(9,3)""#, r#","n":"decimal","m":"date""#] {
+            assert_eq!(find_breaking_change(&before, &table(columns, "id")), None);
+        }
+        for (columns, key) in [
+            (r#","m":"decimal(8,2)""#, "id"),
+            (r#","n":"decimal(8,3)""#, "id"),
+            (r#","n":"string""#, "id"),
+            (r#","n":"decimal""#, "n"),
+        ] {
+            assert!(find_breaking_change(&before, &table(columns, key)).is_some(), "{columns}");
+        }
+    }
+
+    #[test]
+    fn no_two_tables_share_a_copy() {
+        let mut topics = Vec::new();
+        for table in ["a_b", "A_b", "a.b", "a b", "_a_b", "表", "图", &"x".repeat(63), &"x".repeat(64)] {
+            topics.push(topic_name(&Capture::default(), table, topics.iter()));
+        }
+        assert_eq!(topics[0], "a_b");
+        let copies: std::collections::BTreeSet<_> = topics.iter().map(|topic| copy_name(topic)).collect();
+        assert!(
+            copies.len() == topics.len()
+                && copies.iter().all(|name| name.len() <= 63 && !name.starts_with('_'))
+        );
+    }
+}

@@ -1,0 +1,207 @@
+//! Publishes the tables of a database to Kafka.
+//!
+//! It runs a capture of the pipeline document: one process, with one replication slot or binlog connection. Each table
+//! gets a topic, with all its rows and then every change. lake-sink(1) and warehouse-load(1) keep copies of them,
+//! kafka-lag(1) checks all these steps, and copy-diff(1) compares the rows.
+//!
+//! To see whether the database allows it, to run it, and to copy a table again:
+//!
+//! ```sh
+//! $ db-capture check --pipeline pipeline.yaml
+//! $ db-capture run --pipeline pipeline.yaml
+//! $ db-capture resnapshot --pipeline pipeline.yaml --table orders
+//! ```
+//!
+//! The document needs a capture:
+//!
+//! ```console
+//! $ db-capture check --pipeline pipeline.yaml || echo "status $?"
+//! db-capture: reading the pipeline: it has no `captures`
+//! hint: bareplane init pipeline --url DATABASE writes a document with one
+//! status 2
+//! ```
+//!
+//! # The database
+//! URLs, values and the settings of the server are those of db-extract(1). New tables are found within ten seconds.
+//!
+//! In PostgreSQL, the slot and the publication are named `bareplane_PIPELINE_STEP`. If the user owns the tables, the
+//! step adds them to the publication, except those without a replica identity, whose updates would then fail. Otherwise an
+//! administrator creates the publication. When you remove a capture, drop both: a slot keeps the log for ever.
+//!
+//! A table whose changes are not all in the log is copied whole instead, after `every` and in each run with `--until`.
+//! This concerns a table without a key, an unlogged or unpublished one, and in `MySQL` one that a foreign key's action or
+//! an XA transaction changes. kafka-lag names each with its remedy. `mode: snapshot` treats all tables so.
+//!
+//! # Migrations
+//! - A new column that is null in all rows is added to the copies.
+//! - The table is copied again after a new column with a default, a wider type, a dropped column, a removed or attached
+//!   partition, a renamed enum label, a replaced table, or changed `rules`. The copies keep a dropped column, as null.
+//! - Another key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
+//!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
+//! - The copies of a dropped or renamed table keep their rows.
+//!
+//! All tables are copied again if the slot or the binlog is lost. One is if a sink finds that messages have expired.
+//! Snapshots are taken one at a time, while the changes of the other tables flow. The table's own changes wait in a
+//! temporary file. An interrupted snapshot starts again.
+//!
+//! `resnapshot` only needs Kafka. The source acts on it at once, or in its next run. Readers see the old copy until the new
+//! one is whole.
+//!
+//! # Cleaning
+//! Each batch of a table with `clean` passes through record-clean(1), which must be on the PATH. A jq expression must keep
+//! the change record and its columns. A table with `mask` or `hash` publishes only its listed `columns`. Another table that
+//! has all these columns may be a backup or a renamed one, so it is stopped until `rules` names it. A new rule does not
+//! remove earlier messages from the topic, or earlier snapshots from a lake.
+//!
+//! # Topics
+//! A topic's name is `prefix` and the table's name. It gets a hash if that has other characters than letters, digits, `.`,
+//! `_` and `-`, is longer than 54, or is taken. A topic that already has messages is used only after `resnapshot`. Only
+//! the first partition is written, exactly once.
+//!
+//! The values are the `row_change` records of db-extract(1), and the keys are JSON objects. A snapshot starts with a
+//! record `t`. The header `bareplane.position` numbers the messages. `bareplane.columns` has the types and the key, as
+//! `db-extract --describe` prints them, at the start of a snapshot and after a new column.
+//!
+//! `TOPIC.reject` gets the rows that a step cannot take. `PIPELINE.STEP.state` has the positions, so no step needs a disk;
+//! do not delete it. A second source replaces the first.
+//!
+//! # Limits
+//! At most 2000 tables. A row of more than 16 MiB is rejected. A transaction of the database must be published within
+//! Kafka's `transaction.timeout.ms`, here 15 minutes. The copies of two tables are not committed at the same moment.
+//!
+//! # Exit status
+//! 0 a signal ended the run, or all was published apart from the tables that are named as stopped; 1 `check` has failed; 2
+//! invalid argument or document, or `auth`, `no_publication`, `slot_exists`; 3 the database or Kafka is unavailable: try again.
+
+// `run` is the loop. `source` reaches the database, `admission` decides whether a table may be published, and `publisher`
+// turns records into messages.
+
+mod admission;
+mod publisher;
+mod run;
+mod source;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use capture_stream::{Entry, Stream, Writer, now_ms};
+use clap::{Parser, Subcommand};
+use cli::{Answer, Context, Error, Input, Out};
+use kafka_options::BrokerArgs;
+use process::StopSignal;
+use records::{Rule, Severity, Status};
+
+use crate::source::Source;
+
+#[derive(Parser)]
+struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Check that the database's settings and the user's rights allow the capture
+    Check(StepArgs),
+    /// Publish the tables and their changes
+    Run(RunArgs),
+    /// Have tables copied again, with the columns and the key that they have now
+    Resnapshot {
+        /// Table to copy; may be repeated
+        #[arg(long, value_name = "TABLE", required = true)]
+        table: Vec<String>,
+        #[command(flatten)]
+        step: StepArgs,
+    },
+}
+
+#[derive(clap::Args)]
+struct StepArgs {
+    /// Pipeline document
+    #[arg(long, value_name = "FILE")]
+    pipeline: Input,
+    /// Name of the capture [default: the only one]
+    #[arg(long, value_name = "NAME")]
+    step: Option<String>,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+}
+
+#[derive(clap::Args)]
+struct RunArgs {
+    #[command(flatten)]
+    step: StepArgs,
+    /// When to end [default: when a signal comes]
+    #[arg(long, value_name = "POSITION")]
+    until: Option<Until>,
+    #[command(flatten)]
+    metrics: cli::MetricsArgs,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Until {
+    /// The end of the log, once all snapshots are taken.
+    Now,
+}
+
+const ACCESS: Rule =
+    Rule::new("db-capture", "access", Severity::High, "the capture must be able to read the database");
+
+fn main() -> ExitCode {
+    cli::main(&cli::tool!(), run)
+}
+
+fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let (Command::Check(step) | Command::Run(RunArgs { step, .. }) | Command::Resnapshot { step, .. }) =
+        &args.command;
+    let pipeline = step.pipeline.parse_document(pipeline::parse)?;
+    let capture = Stream::find_capture(&pipeline, step.step.as_deref())?;
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(step.brokers.deadline()));
+    let stop = Arc::new(stop.context("catching signals")?);
+    let connect = || {
+        let stop = Arc::clone(&stop);
+        Stream::new(
+            &pipeline,
+            capture,
+            step.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop.is_requested()),
+        )
+    };
+    match &args.command {
+        Command::Check(_) => {
+            let mut finding = ACCESS.finding(&capture.name, Status::Pass);
+            match Source::open(&pipeline, capture, &stop).and_then(|mut source| source.check()) {
+                Err(error) if error.status() == 2 => {
+                    (finding.status, finding.fix) = (Status::Fail, error.hint_text().map(str::to_owned));
+                    finding.current(error.to_string());
+                }
+                result => result?,
+            }
+            out.emit_findings([finding])
+        }
+        Command::Run(args) => run::run(&connect()?, args, &stop).map(|()| Answer::Yes),
+        Command::Resnapshot { table, .. } => request_snapshots(&connect()?, table),
+    }
+}
+
+fn request_snapshots(stream: &Stream, tables: &[String]) -> cli::Result {
+    let state = stream.read_state()?;
+    let known: Vec<_> = state
+        .tables
+        .iter()
+        .filter(|(_, table)| table.dropped_at_ms.is_none())
+        .map(|(name, _)| &**name)
+        .collect();
+    if let Some(name) = tables.iter().find(|name| !known.contains(&name.as_str())) {
+        let hint = if known.is_empty() {
+            "the capture has not run yet".to_owned()
+        } else {
+            format!("there are: {}", known.join(", "))
+        };
+        return Err(Error::invalid("reading --table", format!("the capture has no table {name}")).hint(hint));
+    }
+    let writer = Writer::plain(stream)?;
+    tables.iter().try_for_each(|name| writer.put(&Entry::Request(name.clone(), now_ms())))?;
+    writer.commit()?;
+    cli::info("requested; kafka-lag names each table until its copies are replaced");
+    Ok(Answer::Yes)
+}

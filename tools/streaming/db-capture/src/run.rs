@@ -1,0 +1,299 @@
+//! The source's loop. Each round reads the log, works on a snapshot, and commits the records together with the state.
+
+mod catalog;
+mod snapshot;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use capture_stream::{
+    Entry, HEARTBEAT_INTERVAL, Heartbeat, Problem, SourceState, StateReader, Stream, TableState, Writer,
+    clean, cleaned_columns, now_ms,
+};
+use cli::{Context, Error};
+use database::capture::{Followed, Progress, Tables, is_log_lost};
+use pipeline::TableRules;
+use process::StopSignal;
+use streaming_records::SourceColumns;
+
+use self::snapshot::Snapshot;
+use crate::RunArgs;
+use crate::publisher::Publisher;
+use crate::source::Source;
+
+/// The length of a round, unless the log has a backlog.
+const ROUND: Duration = Duration::from_secs(1);
+const CATALOG_INTERVAL: Duration = Duration::from_secs(10);
+
+static NO_RULES: TableRules = TableRules { columns: Vec::new(), clean: Vec::new() };
+
+/// The reason why a run cannot go on.
+enum Failure {
+    Log(database::Error),
+    Other(Error),
+}
+
+impl From<database::Error> for Failure {
+    fn from(error: database::Error) -> Self {
+        Self::Log(error)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Other(error)
+    }
+}
+
+pub(crate) fn run(stream: &Stream, args: &RunArgs, stop: &Arc<StopSignal>) -> cli::Result<()> {
+    let attempt = |lost: Option<&str>| Run::new(stream, args, stop)?.run(lost);
+    let result = match attempt(None) {
+        Err(Failure::Log(error)) if is_log_lost(&error) => {
+            cli::warn(format!("{}; all tables are copied again", error.message));
+            attempt(Some(&error.message))
+        }
+        result => result,
+    };
+    let result = match result {
+        Ok(()) => Ok(()),
+        _ if stop.is_requested() && args.until.is_none() && !stop.is_timed_out() => Ok(()),
+        Err(Failure::Log(error)) if is_log_lost(&error) => {
+            Err(Error::unavailable("reading the log", error).hint("the next run copies all tables again"))
+        }
+        Err(Failure::Log(error)) => Err(error).context("reading the log"),
+        Err(Failure::Other(error)) => Err(error),
+    };
+    result.inspect_err(|error| stream.report_failure(&stream.capture.name, error))
+}
+
+#[derive(Default)]
+struct Table {
+    state: TableState,
+    /// The state that the topic has.
+    saved: Option<TableState>,
+    /// A hash of the document's settings for it.
+    settings: String,
+    publisher: Option<Publisher>,
+    /// The number of snapshots that this run has tried, and the earliest time for the next one.
+    attempts: u32,
+    not_before: Option<Instant>,
+}
+
+struct Run<'a> {
+    stream: &'a Stream<'a>,
+    args: &'a RunArgs,
+    stop: &'a StopSignal,
+    writer: Writer<'a>,
+    reader: StateReader,
+    source: Source,
+    state: SourceState,
+    tables: BTreeMap<String, Table>,
+    followed: Tables,
+    snapshot: Option<Snapshot>,
+    committed_at: Option<Instant>,
+    published_rows: u64,
+    rejected_rows: u64,
+}
+
+impl<'a> Run<'a> {
+    fn new(stream: &'a Stream, args: &'a RunArgs, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
+        // The state is final only once an earlier source is fenced.
+        let writer = Writer::transactional(stream)?;
+        let reader = stream.follow_state()?;
+        Ok(Self {
+            stream,
+            args,
+            stop,
+            writer,
+            source: Source::open(stream.pipeline, stream.capture, stop)?,
+            state: reader.state.source.clone(),
+            reader,
+            tables: BTreeMap::new(),
+            followed: Tables::new(),
+            snapshot: None,
+            committed_at: None,
+            published_rows: 0,
+            rejected_rows: 0,
+        })
+    }
+
+    fn rules(&self, table: &str) -> &'a TableRules {
+        self.stream.capture.rules.get(table).unwrap_or(&NO_RULES)
+    }
+
+    /// `lost` is the reason why the stored position is of no use.
+    fn run(&mut self, lost: Option<&str>) -> Result<(), Failure> {
+        self.restore_tables(lost)?;
+        self.open_log(lost.is_some())?;
+        let mut listed_at = None::<Instant>;
+        while !self.stop.is_requested() {
+            let started_at = Instant::now();
+            self.reader.refresh()?;
+            let is_caught_up = self.read_log()?;
+            if listed_at.is_none_or(|time| time.elapsed() >= CATALOG_INTERVAL) {
+                self.check_catalog()?;
+                listed_at = Some(Instant::now());
+            }
+            let is_busy = self.work_on_snapshots(ROUND)? || !is_caught_up;
+            let is_finished = self.args.until.is_some() && !is_busy;
+            self.commit(is_busy, is_finished)?;
+            if is_finished {
+                return Ok(());
+            } else if !is_busy {
+                self.stop.sleep(ROUND.saturating_sub(started_at.elapsed()));
+            }
+        }
+        Err(Error::unavailable(&self.source.context, self.stop.reason()).into())
+    }
+
+    fn open_log(&mut self, is_lost: bool) -> Result<(), Failure> {
+        let Some(log) = &mut self.source.log else {
+            if self.state.retained_bytes.take().is_some() {
+                cli::warn(
+                    "the replication slot is no longer read: drop it, or it keeps the database's log for ever",
+                );
+            }
+            return Ok(());
+        };
+        if let Some(position) = self.state.log.as_ref().filter(|position| position.at.is_some() && !is_lost) {
+            return Ok(log.resume(position, &mut self.followed)?);
+        }
+        self.state.log = Some(log.claim(self.state.log.as_ref())?);
+        self.save_tables()?;
+        self.save_source()?;
+        Ok(self.source.log.as_mut().map_or(Ok(()), |log| log.start())?)
+    }
+
+    /// Publishes changes up to the end of a transaction. Returns whether no more are waiting.
+    fn read_log(&mut self) -> Result<bool, Failure> {
+        while let Some(log) = &mut self.source.log {
+            let progress = log.read(&mut self.followed)?;
+            self.publish_changes()?;
+            if progress != Progress::Partial {
+                return Ok(progress == Progress::CaughtUp);
+            }
+        }
+        Ok(true)
+    }
+
+    fn publish_changes(&mut self) -> cli::Result<()> {
+        let changed = self.followed.iter_mut().filter(|(_, table)| !table.lines.is_empty());
+        let batches: Vec<_> = changed
+            .map(|(name, table)| {
+                (name.clone(), std::mem::take(&mut table.lines), table.bookmark.columns.clone())
+            })
+            .collect();
+        for (name, lines, columns) in batches {
+            match self.snapshot.as_mut().filter(|snapshot| snapshot.table == name) {
+                Some(snapshot) => snapshot.hold(&lines).or_else(|error| self.fail_table(&name, error))?,
+                None => self.publish(&name, lines, &columns)?,
+            }
+        }
+        let stale: Vec<_> = self.followed.extract_if(.., |_, table| table.stale.is_some()).collect();
+        for (name, Followed { stale, is_unsupported, .. }) in stale {
+            let state = self.suspend(&name);
+            (state.unsupported, state.stale) = (stale.clone().filter(|_| is_unsupported), stale);
+        }
+        Ok(())
+    }
+
+    /// Cleans and publishes records that have these columns. If the rules fail, the table stops.
+    fn publish(&mut self, name: &str, lines: Vec<u8>, columns: &SourceColumns) -> cli::Result<()> {
+        let rules = &self.rules(name).clean;
+        let Some(Table { state, publisher: Some(publisher), .. }) = self.tables.get_mut(name) else {
+            return Ok(());
+        };
+        let cleaned = match clean(rules, columns, lines) {
+            Ok(cleaned) => cleaned,
+            Err(error) => return self.fail_table(name, error),
+        };
+        if state.columns != *columns {
+            publisher.new_columns = Some(cleaned_columns(rules, columns)?);
+        }
+        let (published, rejected) = publisher.publish(self.stream, &self.writer, cleaned)?;
+        if publisher.new_columns.is_none() {
+            state.columns.clone_from(columns);
+        }
+        state.rejected += rejected;
+        self.published_rows += published;
+        self.rejected_rows += rejected;
+        Ok(())
+    }
+
+    /// Stops reading a table until its next snapshot.
+    fn suspend(&mut self, name: &str) -> &mut TableState {
+        self.followed.remove(name);
+        self.snapshot.take_if(|snapshot| snapshot.table == name);
+        let state = &mut self.tables.entry(name.to_owned()).or_default().state;
+        state.stale.get_or_insert_with(|| "it was stopped".to_owned());
+        state
+    }
+
+    fn stop_table(&mut self, name: &str, problem: Problem) {
+        let is_bounded = self.args.until.is_some();
+        if self.suspend(name).problem.replace(problem.clone()).as_ref() != Some(&problem) || is_bounded {
+            let fix = problem.fix.unwrap_or_else(|| {
+                self.stream.resnapshot_command(name, &self.args.step.pipeline.to_string())
+            });
+            cli::warn_with_hint(format!("{name} is stopped: {}", problem.message), fix);
+        }
+    }
+
+    fn fail_table(&mut self, name: &str, error: Error) -> cli::Result<()> {
+        if self.stop.is_requested() {
+            return Err(error);
+        }
+        let problem = Problem::from_error(&error, self.suspend(name).problem.as_ref());
+        self.stop_table(name, problem);
+        Ok(())
+    }
+
+    fn save_tables(&mut self) -> cli::Result<()> {
+        for (name, Table { state, saved, publisher, .. }) in &mut self.tables {
+            let bookmark =
+                self.followed.get(name).filter(|_| state.stale.is_none()).map(|table| &table.bookmark);
+            if state.bookmark.as_ref() != bookmark {
+                state.bookmark = bookmark.cloned();
+            }
+            if saved.as_ref() != Some(state) {
+                self.writer.put(&Entry::Table(name.clone(), Some(Box::new(state.clone()))))?;
+                *saved = Some(state.clone());
+            }
+            self.state.positions.extend(
+                publisher
+                    .as_ref()
+                    .and_then(|publisher| Some((publisher.topic.clone(), publisher.position()?))),
+            );
+        }
+        Ok(())
+    }
+
+    fn save_source(&self) -> cli::Result<()> {
+        self.writer.put(&Entry::Source(Box::new(self.state.clone())))?;
+        self.writer.commit()
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
+    fn commit(&mut self, is_busy: bool, is_finished: bool) -> Result<(), Failure> {
+        self.save_tables()?;
+        let is_due = self.committed_at.is_none_or(|time| time.elapsed() >= HEARTBEAT_INTERVAL);
+        if !is_due && !is_finished && !self.writer.has_uncommitted() && !is_busy {
+            return Ok(());
+        }
+        self.state.heartbeat = Heartbeat { at_ms: now_ms(), is_finished };
+        self.state.log = self.source.log.as_ref().map(|log| log.position()).or(self.state.log.take());
+        self.save_source()?;
+        self.committed_at = Some(Instant::now());
+        if let Some(log) = &mut self.source.log {
+            self.state.retained_bytes = log.confirm()?;
+        }
+        if is_finished {
+            self.save_source()?;
+        }
+        Ok(self.args.metrics.write(&[
+            ("db_capture_out_total", "Rows and changes published.", self.published_rows as f64),
+            ("db_capture_rejected_total", "Rows rejected.", self.rejected_rows as f64),
+        ])?)
+    }
+}

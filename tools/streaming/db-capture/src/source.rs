@@ -1,0 +1,116 @@
+//! The database of a capture, with its log if it has one.
+
+use std::sync::Arc;
+
+use cli::Context;
+use database::capture::{ChangeLog, LogOptions, TableSnapshot, Tables, open_log};
+use database::{ReadOptions, Url, WaitPolicy, Warning};
+use database_options::UrlText;
+use pipeline::{Capture, CaptureMode, Pipeline};
+use process::StopSignal;
+use streaming_records::Bookmark;
+
+const SNAPSHOT_BATCH_ROWS: u32 = 2000;
+/// The length limit of a name in PostgreSQL.
+const MAX_SLOT_BYTES: usize = 63;
+
+pub(crate) struct Source {
+    url: Url,
+    password: Option<String>,
+    wait_policy: WaitPolicy,
+    /// `None` in the mode `snapshot`.
+    pub(crate) log: Option<Box<dyn ChangeLog>>,
+    pub(crate) context: String,
+}
+
+/// The way in which a table stays up to date after its snapshot.
+pub(crate) enum Sequel {
+    Changes(Box<Bookmark>),
+    /// Further snapshots, with the reason unless the document asks for them.
+    Snapshots(Option<Warning>),
+}
+
+impl Source {
+    pub(crate) fn open(pipeline: &Pipeline, capture: &Capture, stop: &Arc<StopSignal>) -> cli::Result<Self> {
+        let database = &pipeline.databases[&capture.from];
+        let password = database.password.as_ref().map(cli::read_secret).transpose()?;
+        let (url, wait_policy) = (UrlText::read(&database.url)?.parse()?, WaitPolicy::until_stop(stop));
+        let mut name = format!("bareplane_{}_{}", pipeline.name, capture.name).replace('-', "_");
+        let hash = &files::sha256_hex(name.as_bytes())[..8];
+        if name.len() > MAX_SLOT_BYTES {
+            name.replace_range(MAX_SLOT_BYTES - hash.len().., hash);
+        }
+        let options = LogOptions {
+            slot: capture.slot.clone().unwrap_or(name),
+            publication: capture.publication.clone(),
+            // People give their replicas low numbers.
+            server_id: capture
+                .server_id
+                .unwrap_or(u32::from_str_radix(hash, 16).unwrap_or_default() | 1 << 31),
+            wait_policy: wait_policy.clone(),
+        };
+        let context = format!("reading {url}");
+        let log = (capture.mode == CaptureMode::Cdc).then(|| open_log(&url, password.as_deref(), options));
+        Ok(Self { log: log.transpose().context(&context)?, url, password, wait_policy, context })
+    }
+
+    pub(crate) fn check(&mut self) -> cli::Result<()> {
+        database::table_names(&self.url, self.password.as_deref(), &self.wait_policy)
+            .context(&self.context)?;
+        self.log.as_mut().map_or(Ok(()), |log| log.check_access()).context(&self.context)
+    }
+
+    /// Returns the names of all tables, and finds the followed ones that have become stale.
+    pub(crate) fn check_catalog(&mut self, followed: &mut Tables) -> database::Result<Vec<String>> {
+        match &mut self.log {
+            Some(log) => log.check_catalog(followed),
+            None => database::table_names(&self.url, self.password.as_deref(), &self.wait_policy),
+        }
+    }
+
+    /// Whether a name that is not among the `tables` can be read, and is not just another spelling of one of them.
+    pub(crate) fn is_view(&self, name: &str, tables: &std::collections::BTreeSet<String>) -> bool {
+        let short_name = name.split_once('.').map_or(name, |(_, table)| table);
+        let options = ReadOptions {
+            table: name.to_owned(),
+            wait_policy: self.wait_policy.clone(),
+            ..ReadOptions::default()
+        };
+        !tables.iter().any(|table| table.eq_ignore_ascii_case(short_name))
+            && !database::Reader::open(&self.url, self.password.as_deref(), options)
+                .is_err_and(|error| error.code == Some("no_such_table"))
+    }
+
+    /// Starts the snapshot with the ID `id`. `gap` is a known reason not to follow the table in the log.
+    pub(crate) fn snapshot(
+        &mut self,
+        table: &str,
+        columns: &[String],
+        id: u64,
+        mut gap: Option<Warning>,
+    ) -> database::Result<(TableSnapshot, Sequel)> {
+        let options = ReadOptions {
+            table: table.to_owned(),
+            columns: columns.to_vec(),
+            batch_rows: SNAPSHOT_BATCH_ROWS,
+            wait_policy: self.wait_policy.clone(),
+            ..ReadOptions::default()
+        };
+        if let Some(log) = self.log.as_mut().filter(|_| gap.is_none()) {
+            match log.snapshot(options.clone())? {
+                Ok((snapshot, bookmark)) => return Ok((snapshot, Sequel::Changes(Box::new(bookmark)))),
+                Err(reason) => gap = Some(reason),
+            }
+        }
+        // Other consumers order records by this position.
+        let lsn = self
+            .log
+            .as_ref()
+            .and_then(|log| log.position().at)
+            .unwrap_or_else(|| format!("{:X}/{:X}", id >> 32, id & 0xffff_ffff));
+        Ok((
+            TableSnapshot::without_log(&self.url, self.password.as_deref(), &options, &lsn)?,
+            Sequel::Snapshots(gap),
+        ))
+    }
+}

@@ -1,0 +1,197 @@
+//! Keeps an Iceberg table for each table of a capture, and checks them.
+
+mod writer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use capture_stream::{Change, Copies, CopyState, FollowOptions, Rejected, Stream};
+use cli::{Answer, Context, Error, Out};
+use lake::CommittedOffsets;
+use lake::iceberg::{Catalog, Table};
+use lake_options::{Access, OpenLake};
+use pipeline::{Pipeline, Sink};
+use streaming_records::SourceColumns;
+
+use self::writer::{CONTEXT, CopyWriter, Declaration};
+use crate::Args;
+use crate::iceberg::maintain;
+use crate::job::{Job, RowSource};
+
+/// The number of snapshots above which none keeps rows in memory.
+const MAX_BUFFERED_SNAPSHOTS: usize = 2;
+
+/// Runs, checks or maintains a sink with `capture`.
+pub(crate) fn run(
+    mut job: Job,
+    (pipeline, sink): &(Pipeline, Sink),
+    access: &Access,
+    args: &Args,
+    out: &mut Out,
+) -> cli::Result {
+    let stop = Arc::clone(access.stop);
+    let connection =
+        args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop.is_requested());
+    let stream = Stream::new(pipeline, Stream::find_capture(pipeline, sink.capture())?, connection)?;
+    if !args.check && !args.compact && !args.expire {
+        if args.input != RowSource::Topics(Vec::new()) {
+            return Err(
+                Error::invalid("reading arguments", "this step copies a capture").hint("use --in topics")
+            );
+        }
+        let options = FollowOptions {
+            sink,
+            is_bounded: args.until.is_some(),
+            stop: access.stop,
+            metrics: &args.metrics,
+        };
+        return capture_stream::follow(&stream, &options, || Tables::open(&job, access, &stream))
+            .map(|()| Answer::Yes);
+    }
+    let state = stream.read_state()?;
+    job.topics = state.source.positions.keys().cloned().collect();
+    let mut tables = Tables::open(&job, access, &stream)?;
+    let document = args.pipeline.as_ref().map(ToString::to_string).unwrap_or_default();
+    let mut findings = Vec::new();
+    if args.check {
+        findings = stream.findings(&state, [sink].into_iter(), &document);
+        for (name, table) in
+            state.tables.iter().filter(|(_, table)| table.dropped_at_ms.is_none() && table.problem.is_none())
+        {
+            if table.topic.is_empty() || !tables.state(&table.topic).is_ok_and(|stored| stored.is_some()) {
+                findings.push(stream.incomplete_copy(
+                    sink.name(),
+                    name,
+                    "the lake has no whole snapshot of it",
+                    &document,
+                ));
+            }
+        }
+    }
+    let answer = out.emit_findings(findings)?;
+    match (job.topics.is_empty(), args.check) {
+        (true, _) => Ok(answer),
+        (false, true) => Ok(if maintain::check(&job, &tables.catalog, args, out)? == Answer::Yes {
+            answer
+        } else {
+            Answer::No
+        }),
+        (false, false) => maintain::maintain(&job, &tables.catalog, args, access.stop, out),
+    }
+}
+
+struct Tables<'a> {
+    job: &'a Job,
+    catalog: Catalog,
+    /// The name under which a table has the capture's offset. Its `batch` holds the copy's state.
+    input: String,
+    /// The tables with uncommitted rows. No others are kept open, since their metadata is large.
+    writers: BTreeMap<String, CopyWriter>,
+}
+
+impl<'a> Tables<'a> {
+    fn open(job: &'a Job, access: &Access, stream: &Stream) -> cli::Result<Self> {
+        let OpenLake::Iceberg(catalog) = access.open(&job.location, false)? else {
+            return Err(Error::invalid(
+                format!("opening the lake {}", job.location),
+                "a capture needs Iceberg tables",
+            ));
+        };
+        Ok(Self { job, catalog, input: format!("capture.{}", stream.name), writers: BTreeMap::new() })
+    }
+
+    /// Loads a table and its state. Fails if it has the rows of another writer.
+    fn load(&self, topic: &str) -> cli::Result<Option<(Table, Option<CopyState>)>> {
+        let Some(mut table) = self.catalog.topic_table(topic).context(CONTEXT)? else { return Ok(None) };
+        table.complete_rollback(self.job.roll.size.bytes).context(CONTEXT)?;
+        let (mut offsets, lost) = (table.offsets().context(CONTEXT)?, table.lost_offsets().context(CONTEXT)?);
+        let own = offsets.remove(&self.input);
+        if own.is_none()
+            && !lost.contains_key(&self.input)
+            && (!offsets.is_empty() || !table.is_empty().context(CONTEXT)?)
+        {
+            return Err(Error::invalid(
+                CONTEXT,
+                format!("the table {} has the rows of another writer", table.name()),
+            )
+            .hint("drop it, or use another `url`, `namespace` or `prefix`"));
+        }
+        let json = own.filter(|own| lost.get(&self.input) != Some(own)).and_then(|own| own.batch);
+        Ok(Some((table, json.as_deref().map(CopyState::from_json).transpose()?)))
+    }
+
+    fn take_writer(&mut self, topic: &str) -> cli::Result<CopyWriter> {
+        self.writers.remove(topic).ok_or_else(|| Error::unavailable(CONTEXT, "an earlier write has failed"))
+    }
+}
+
+impl Copies for Tables<'_> {
+    fn check_connection(&mut self) -> cli::Result<()> {
+        self.catalog.table_names().map(drop).context(CONTEXT)
+    }
+
+    fn state(&mut self, topic: &str) -> cli::Result<Option<CopyState>> {
+        Ok(self.load(topic)?.and_then(|(_, state)| state))
+    }
+
+    fn begin_snapshot(&mut self, topic: &str, columns: &SourceColumns) -> cli::Result<()> {
+        let declaration = Declaration::new(columns)?;
+        let table = match self.load(topic)? {
+            Some((table, _)) => table,
+            None => self.catalog.create_table(topic, &declaration.definition()).context(CONTEXT)?,
+        };
+        let mut writer = CopyWriter::new(self.job, table, &declaration)?;
+        writer.table.replace(&declaration.definition()).context(CONTEXT)?;
+        self.writers.insert(topic.to_owned(), writer);
+        Ok(())
+    }
+
+    fn append(&mut self, topic: &str, rows: &[&str]) -> cli::Result<Rejected> {
+        let mut writer = self.take_writer(topic)?;
+        let rejected = writer.append(rows).context(CONTEXT)?;
+        if self.writers.len() >= MAX_BUFFERED_SNAPSHOTS {
+            writer.table.finish_files().context(CONTEXT)?;
+        }
+        self.writers.insert(topic.to_owned(), writer);
+        Ok(rejected)
+    }
+
+    fn apply(
+        &mut self,
+        topic: &str,
+        base: &CopyState,
+        columns: &SourceColumns,
+        changes: &[Change],
+    ) -> cli::Result<Rejected> {
+        let Some((table, _)) = self.load(topic)?.filter(|(_, state)| state.as_ref() == Some(base)) else {
+            return Err(Error::unavailable(
+                CONTEXT,
+                "the table was dropped, rolled back, or written by another run",
+            ));
+        };
+        let declaration = Declaration::new(columns)?;
+        let mut writer = CopyWriter::new(self.job, table, &declaration)?;
+        writer.add_columns(&declaration)?;
+        let rejected = writer.apply(changes).context(CONTEXT)?;
+        self.writers.insert(topic.to_owned(), writer);
+        Ok(rejected)
+    }
+
+    fn commit(&mut self, topic: &str, state: &CopyState) -> cli::Result<()> {
+        let mut table = self.take_writer(topic)?.table;
+        let offsets = CommittedOffsets {
+            to: state.offset.cast_unsigned(),
+            batch: Some(state.to_json()?),
+            ..CommittedOffsets::default()
+        };
+        table.commit([(self.input.clone(), offsets)].into()).context(CONTEXT)?;
+        if let Err(error) = table.merge_tiny_files() {
+            cli::warn(format!("{topic}: small files were not merged: {error}"));
+        }
+        Ok(())
+    }
+
+    fn abort(&mut self, topic: &str) {
+        self.writers.remove(topic);
+    }
+}

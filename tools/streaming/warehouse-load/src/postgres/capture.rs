@@ -1,0 +1,322 @@
+//! Keeps a table for each table of a capture.
+//!
+//! The table `bareplane_copies` says which tables are the capture's, and has their states. A snapshot is collected in a
+//! staging table. It then replaces the rows in one transaction, so that the table keeps its readers, grants and views.
+
+mod rows;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use capture_stream::{Change, Copies, CopyState, FollowOptions, Rejected, Stream, copy_name};
+use cli::{Answer, Context, Error};
+use database::WaitPolicy;
+use database::load::{Column, Session, quote_identifier, quote_literal};
+use database_options::UrlText;
+use kafka_options::BrokerArgs;
+use pipeline::{Pipeline, Sink, Warehouse};
+use process::StopSignal;
+use streaming_records::SourceColumns;
+
+use self::rows::RowWriter;
+use super::columns::source_columns;
+use crate::LoadArgs;
+
+const CONTEXT: &str = "writing to the warehouse";
+
+pub(crate) fn follow(
+    pipeline: &Pipeline,
+    warehouse: &Warehouse,
+    args: &LoadArgs,
+    stop: &Arc<StopSignal>,
+) -> cli::Result {
+    let (sink, signal) = (Sink::Warehouse(warehouse.clone()), Arc::clone(stop));
+    let connection = BrokerArgs::from_documents(args.platform.clone()).connection(pipeline.kafka.as_ref())?;
+    let stream = Stream::new(
+        pipeline,
+        Stream::find_capture(pipeline, sink.capture())?,
+        connection.with_stop_check(move || signal.is_requested()),
+    )?;
+    let options =
+        FollowOptions { sink: &sink, is_bounded: args.until.is_some(), stop, metrics: &args.metrics };
+    capture_stream::follow(&stream, &options, || Tables::open(warehouse, &stream.name, stop))
+        .map(|()| Answer::Yes)
+}
+
+struct Tables {
+    session: Session,
+    schema: String,
+    /// The quoted name of `bareplane_copies`, and that of the capture as a literal.
+    ledger: String,
+    owner: String,
+    snapshots: BTreeMap<String, Snapshot>,
+    is_in_transaction: bool,
+}
+
+struct Snapshot {
+    columns: SourceColumns,
+    /// The OID of its staging table. Another run would have replaced that.
+    staging_oid: String,
+}
+
+fn name_list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    names.into_iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
+}
+
+fn regclass(quoted_name: &str) -> String {
+    format!("pg_catalog.to_regclass({})", quote_literal(quoted_name))
+}
+
+impl Tables {
+    fn open(warehouse: &Warehouse, owner: &str, stop: &Arc<StopSignal>) -> cli::Result<Self> {
+        let password = warehouse.password.as_ref().map(cli::read_secret).transpose()?;
+        let session = Session::open(
+            &UrlText::read(&warehouse.url)?.parse()?,
+            password.as_deref(),
+            &WaitPolicy::until_stop(stop),
+        )
+        .context(CONTEXT)?;
+        let schema = match &warehouse.schema {
+            Some(schema) => schema.clone(),
+            None => super::missing_table(&session, "").context(CONTEXT)?.schema,
+        };
+        let (quoted, owner) = (quote_identifier(&schema), quote_literal(owner));
+        let ledger = format!("{quoted}.bareplane_copies");
+        let tables =
+            Self { session, schema, ledger, owner, snapshots: BTreeMap::new(), is_in_transaction: false };
+        // `IF NOT EXISTS` would need the privilege to create them.
+        if tables.value(&format!("pg_catalog.to_regnamespace({})", quote_literal(&quoted)))?.is_none() {
+            tables.run(&format!("CREATE SCHEMA {quoted}"))?;
+        }
+        if tables.value(&regclass(&tables.ledger))?.is_none() {
+            tables.run(&format!(
+                "CREATE TABLE {} (name text PRIMARY KEY, capture text NOT NULL, storage oid, state text)",
+                tables.ledger
+            ))?;
+        }
+        Ok(tables)
+    }
+
+    fn run(&self, sql: &str) -> cli::Result<u64> {
+        self.session.execute(sql).context(CONTEXT)
+    }
+
+    fn value(&self, expression: &str) -> cli::Result<Option<String>> {
+        Ok(self.session.query(&format!("SELECT {expression}")).context(CONTEXT)?.concat().pop().flatten())
+    }
+
+    fn begin(&mut self) -> cli::Result<()> {
+        self.is_in_transaction = true;
+        self.session.begin().context(CONTEXT)
+    }
+
+    fn end(&mut self) -> cli::Result<()> {
+        self.is_in_transaction = false;
+        self.session.commit().context(CONTEXT)
+    }
+
+    fn target(&self, topic: &str) -> String {
+        format!("{}.{}", quote_identifier(&self.schema), quote_identifier(&copy_name(topic)))
+    }
+
+    fn staging(&self, topic: &str) -> String {
+        self.target(&format!("bareplane_staging_{}", &files::sha256_hex(topic.as_bytes())[..16]))
+    }
+
+    /// Returns an expression that changes when a table is truncated, restored or created again.
+    fn storage(&self, topic: &str) -> String {
+        let table = regclass(&self.target(topic));
+        format!("coalesce(pg_catalog.pg_relation_filenode({table}), {table}::oid)")
+    }
+
+    /// Reads a copy's state, and locks it if a transaction is open.
+    fn stored_state(&self, topic: &str) -> cli::Result<Option<CopyState>> {
+        let (Self { ledger, owner, .. }, name) = (self, quote_literal(&copy_name(topic)));
+        let lock = if self.is_in_transaction { " FOR UPDATE" } else { "" };
+        let json = self.value(&format!(
+            "state FROM {ledger} WHERE name = {name} AND capture = {owner} AND storage = {}{lock}",
+            self.storage(topic)
+        ))?;
+        json.as_deref().map(CopyState::from_json).transpose()
+    }
+
+    /// Returns whether the table exists. Fails if it has rows that are not this capture's.
+    fn check_owner(&self, topic: &str) -> cli::Result<bool> {
+        let (Self { ledger, owner, .. }, target, name) =
+            (self, self.target(topic), quote_literal(&copy_name(topic)));
+        let exists = self.value(&regclass(&target))?.is_some();
+        let is_foreign = format!(
+            "coalesce((SELECT capture <> {owner} FROM {ledger} WHERE name = {name}), EXISTS (SELECT FROM {target}))"
+        );
+        if exists && self.value(&is_foreign)?.as_deref() == Some("t") {
+            return Err(Error::invalid(
+                CONTEXT,
+                format!("the table {target} has the rows of another writer"),
+            )
+            .hint("drop it, or use another `schema` or `prefix`"));
+        }
+        Ok(exists)
+    }
+
+    /// Starts a transaction in which the staging table is this run's.
+    fn lock_staging(&mut self, topic: &str) -> cli::Result<SourceColumns> {
+        self.begin()?;
+        self.run(&format!("LOCK TABLE {}", self.staging(topic)))?;
+        let oid = self.value(&format!("{}::oid", regclass(&self.staging(topic))))?;
+        let snapshot =
+            self.snapshots.get(topic).filter(|snapshot| Some(&snapshot.staging_oid) == oid.as_ref());
+        snapshot
+            .map(|snapshot| snapshot.columns.clone())
+            .ok_or_else(|| Error::unavailable(CONTEXT, "another run is loading this snapshot"))
+    }
+
+    /// Returns the actions that give a table these columns. One whose type differs must have no values.
+    fn column_actions(&self, topic: &str, wanted: &[Column]) -> cli::Result<Vec<String>> {
+        let existing = self
+            .session
+            .describe_table(&format!("{}.{}", self.schema, copy_name(topic)))
+            .context(CONTEXT)?
+            .columns;
+        let action = |column: &Column| {
+            let (name, sql_type) = (quote_identifier(&column.name), &column.sql_type);
+            match existing.iter().find(|other| other.name == column.name) {
+                None => Some(format!("ADD COLUMN {name} {sql_type}")),
+                Some(other) if other.value_type == column.value_type && !other.is_array => None,
+                Some(_) => Some(format!("ALTER COLUMN {name} TYPE {sql_type} USING NULL")),
+            }
+        };
+        Ok(wanted.iter().filter_map(action).collect())
+    }
+
+    /// Returns the actions that give an empty table this primary key.
+    fn key_actions(&self, topic: &str, key: &[String]) -> cli::Result<Vec<String>> {
+        let sql = format!(
+            "SELECT conname, attname FROM pg_catalog.pg_constraint JOIN pg_catalog.pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
+             WHERE conrelid = {} AND contype = 'p'",
+            regclass(&self.target(topic))
+        );
+        let rows = self.session.query(&sql).context(CONTEXT)?;
+        let [constraint, old_key]: [Vec<_>; 2] =
+            [0, 1].map(|index| rows.iter().filter_map(|row| row[index].clone()).collect());
+        if database::is_same_key(&old_key, key) {
+            return Ok(Vec::new());
+        }
+        let dropped = constraint.first().map(|name| format!("DROP CONSTRAINT {}", quote_identifier(name)));
+        let freed =
+            old_key.iter().map(|name| format!("ALTER COLUMN {} DROP NOT NULL", quote_identifier(name)));
+        Ok(dropped
+            .into_iter()
+            .chain(freed)
+            .chain((!key.is_empty()).then(|| format!("ADD PRIMARY KEY ({})", name_list(key))))
+            .collect())
+    }
+
+    fn alter(&self, topic: &str, actions: &[String]) -> cli::Result<()> {
+        actions.iter().try_for_each(|action| {
+            self.run(&format!("ALTER TABLE {} {action}", self.target(topic))).map(drop)
+        })
+    }
+
+    /// Moves a snapshot into its table, and leaves the transaction open.
+    fn replace_rows(&mut self, topic: &str) -> cli::Result<()> {
+        let columns = self.lock_staging(topic)?;
+        let (staging, target, names) = (self.staging(topic), self.target(topic), name_list(columns.names()));
+        self.stored_state(topic)?;
+        if !self.check_owner(topic)? {
+            self.run(&format!("ALTER TABLE {staging} RENAME TO {}", quote_identifier(&copy_name(topic))))?;
+            return self.alter(topic, &self.key_actions(topic, &columns.key)?);
+        }
+        // Unlike TRUNCATE, this does not block readers.
+        self.run(&format!("DELETE FROM {target}"))?;
+        self.alter(topic, &self.column_actions(topic, &source_columns(&columns))?)?;
+        self.alter(topic, &self.key_actions(topic, &columns.key)?)?;
+        self.run(&format!(
+            "INSERT INTO {target} ({names}) SELECT {names} FROM {staging}; DROP TABLE {staging}"
+        ))
+        .map(drop)
+    }
+}
+
+impl Copies for Tables {
+    fn check_connection(&mut self) -> cli::Result<()> {
+        // This also fails on a server that has become a standby.
+        self.run(&format!("DELETE FROM {} WHERE false", self.ledger)).map(drop)
+    }
+
+    fn state(&mut self, topic: &str) -> cli::Result<Option<CopyState>> {
+        match self.stored_state(topic)? {
+            None => self.check_owner(topic).map(|_| None),
+            state => Ok(state),
+        }
+    }
+
+    fn begin_snapshot(&mut self, topic: &str, columns: &SourceColumns) -> cli::Result<()> {
+        let definition = |column: &Column| format!("{} {}", quote_identifier(&column.name), column.sql_type);
+        let (staging, definitions) = (
+            self.staging(topic),
+            source_columns(columns).iter().map(definition).collect::<Vec<_>>().join(", "),
+        );
+        self.begin()?;
+        self.run(&format!("DROP TABLE IF EXISTS {staging}; CREATE TABLE {staging} ({definitions})"))?;
+        let staging_oid = self.value(&format!("{}::oid", regclass(&staging)))?.unwrap_or_default();
+        self.snapshots.insert(topic.to_owned(), Snapshot { columns: columns.clone(), staging_oid });
+        self.end()
+    }
+
+    fn append(&mut self, topic: &str, rows: &[&str]) -> cli::Result<Rejected> {
+        let columns = self.lock_staging(topic)?;
+        let rejected = RowWriter::new(&self.session, topic, self.staging(topic), &columns)
+            .append(rows)
+            .context(CONTEXT)?;
+        self.end().map(|()| rejected)
+    }
+
+    fn apply(
+        &mut self,
+        topic: &str,
+        base: &CopyState,
+        columns: &SourceColumns,
+        changes: &[Change],
+    ) -> cli::Result<Rejected> {
+        self.begin()?;
+        self.run(&format!("LOCK TABLE {} IN ROW EXCLUSIVE MODE", self.target(topic)))
+            .map_err(Error::retryable)?;
+        if self.stored_state(topic)?.as_ref() != Some(base) {
+            return Err(Error::unavailable(
+                CONTEXT,
+                "the table was emptied, replaced, or written by another run",
+            ));
+        }
+        if *columns != base.columns {
+            let mut added = source_columns(columns);
+            added.retain(|column| base.columns.type_of(&column.name).is_none());
+            self.alter(topic, &self.column_actions(topic, &added)?)?;
+        }
+        RowWriter::new(&self.session, topic, self.target(topic), columns).apply(changes).context(CONTEXT)
+    }
+
+    fn commit(&mut self, topic: &str, state: &CopyState) -> cli::Result<()> {
+        if self.snapshots.contains_key(topic) {
+            self.replace_rows(topic)?;
+            self.snapshots.remove(topic);
+        }
+        let [name, json] = [copy_name(topic), state.to_json()?].map(|text| quote_literal(&text));
+        self.run(&format!(
+            "INSERT INTO {} (name, capture, storage, state) VALUES ({name}, {}, {}, {json})
+             ON CONFLICT (name) DO UPDATE SET capture = excluded.capture, storage = excluded.storage, state = excluded.state",
+            self.ledger,
+            self.owner,
+            self.storage(topic),
+        ))?;
+        self.end()
+    }
+
+    /// The next snapshot replaces the staging table.
+    fn abort(&mut self, topic: &str) {
+        self.snapshots.remove(topic);
+        if std::mem::take(&mut self.is_in_transaction) {
+            // If this fails, so does the check of the connection.
+            _ = self.session.roll_back();
+        }
+    }
+}
