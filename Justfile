@@ -113,6 +113,10 @@ bench-stream-iceberg *args:
 bench-stream-cdc *args:
     tests/bench/stream-cdc {{args}}
 
+# 100 tables to Iceberg and a warehouse, beside Debezium
+bench-stream-database *args:
+    tests/bench/stream-database {{args}}
+
 # The former name of a part of bench-stream-lake
 [private]
 bench-stream-csv *args: (bench-stream-lake args)

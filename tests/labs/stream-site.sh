@@ -23,8 +23,8 @@ stream_site_up() {
   postgres_up "$WORK/pg"
   expose 9092 "$KAFKA"
   expose 5432 "127.0.0.1:$(cat pg/port)"
-  sql "create table private (id int); set role app; create table orders (id serial primary key, amount numeric(8,2),
-    updated_at timestamptz generated always as (to_timestamp(1767225600 + 10 * id)) stored)"
+  sql "grant create on database postgres to app; create table private (id int); set role app; create table orders (id serial primary key, amount numeric(8,2),
+    updated_at timestamptz not null default to_timestamp(1767225600 + 10 * lastval()))"
   add_orders 1000
 }
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Steps 4 and 6 of docs/streaming.md with real pods: every count adds up, while pods are deleted, steps are scaled and the
 # nodes are rebooted. Then Airflow takes over. The guide also runs dag-render and lake-query. The image has
-# kafka-topics db-extract kafka-relay stream-agg lake-sink warehouse-load nosql-put kafka-lag.
+# kafka-topics db-capture copy-diff db-extract kafka-relay stream-agg lake-sink warehouse-load nosql-put kafka-lag.
 # Weight: all
 # Needs: root, need_cluster_hosts, need_stream_site, need_seaweedfs, need_redis, need_airflow
 # shellcheck disable=SC2016 # for jq
@@ -29,13 +29,14 @@ for name in w1 w2; do
     nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: "kubernetes.io/hostname", operator: "In", values: [$name]}]}]}}}}' | kubectl apply -f -
 done
 
-expect 0 guide 1
+expect 0 bash -ec "$(guide_step streaming 1)"
 # The Parquet lake and its warehouse have no key, so a repeated row would show.
 sql 'set role app; create table loaded (like orders)'
+sed -i 's/"!private"/&, "!loaded", "!bareplane_*"/' pipeline.yaml
 printf %s "$SHOP_PASSWORD" >password
-DOCUMENT=pipeline.yaml edit_document '.sinks += [{kind: "lake", name: "log", from: ["orders"], url: "s3://lake/log"}] | .sinks[].roll.age = "10s" |
+DOCUMENT=pipeline.yaml edit_document '.sinks += [{kind: "lake", name: "log", from: ["new-orders"], url: "s3://lake/log"}] | .sinks[].roll.age = "10s" |
   .sinks += [{kind: "warehouse", name: "loaded", from: "log", table: "loaded", url: env.DATABASE, password: "file:password"},
-    {kind: "nosql", name: "latest", from: ["orders"], store: "redis", url: "redis://\($site)?tls=disable", table: "orders", pk: "id"}] |
+    {kind: "nosql", name: "latest", from: ["new-orders"], store: "redis", url: "redis://\($site)?tls=disable", table: "orders", pk: "id"}] |
   .watch.freshness = "30m" | .schedule.retries = 0' --arg site "$SITE_ADDRESS"
 edit_document '.addons = [{name: "shop", namespace: "shop", manifest: "shop.k8s.yaml"}]'
 expect 0 guide 2
@@ -45,7 +46,7 @@ expect 0 guide 4
 expect 0 kubectl label --warnings-as-errors namespace shop pod-security.kubernetes.io/enforce=restricted
 proved "the add-on is ready, and meets the restricted standard"
 
-SCALED=(orders-hourly orders-copy log latest)
+SCALED=(orders-hourly log latest)
 are_ready() { shop wait --timeout 5m --for "jsonpath={.status.readyReplicas}=$1" deployment "${SCALED[@]/#/shop-}"; }
 scale() { shop scale --replicas "$1" deployment "${SCALED[@]/#/shop-}" && are_ready "$1"; }
 all_replicas_work() {
@@ -60,11 +61,11 @@ for name in "${SCALED[@]}"; do eventually 120 all_replicas_work "$name"; done
 expect 0 shop delete pods --all --force
 expect 0 scale 1
 expect 0 shop wait --timeout 5m --for condition=Available deployments --all
-proved "pods are deleted, and four steps are scaled to three working replicas and back"
+proved "pods are deleted, and three steps are scaled to three working replicas and back"
 
 expect 0 flow cluster-reboot --allow-downtime platform.yaml
 assert_records 'map(select(.step == "reboot").host) | sort == ["cp1", "lb1", "w1", "w2"]'
-expect 0 shop create job --from cronjob/shop-compact-orders-copy compact
+expect 0 shop create job --from cronjob/shop-maintain-copy compact
 expect 0 shop wait --timeout 3m --for condition=Complete job/compact
 stop_orders
 counts_add_up() {
@@ -84,7 +85,9 @@ expect 0 kubectl get --raw /api/v1/namespaces/shop/services/shop-check-lag:metri
 grep -qx 'kafka_lag_alarm 0' "$OUT" || fail "the exporter raises an alarm"
 proved "the status shows lag and freshness, and the Service has metrics"
 
-expect 0 shop delete deployments,configmaps -l app.kubernetes.io/part-of --cascade=foreground
+expect 0 shop create job --from cronjob/shop-check-health health
+expect 0 shop wait --timeout 3m --for condition=Complete job/health
+expect 0 shop delete deployments,cronjobs,configmaps -l app.kubernetes.io/part-of --cascade=foreground
 airflow_home "$WORK/airflow" && cp "$AIRFLOW/../airflow.db" airflow
 expect 0 guide 6
 kubectl create namespace airflow && kubectl -n airflow create serviceaccount airflow-worker

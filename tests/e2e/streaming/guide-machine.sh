@@ -1,6 +1,6 @@
 #!/bin/bash
 # Steps 1 to 3 and 7 of docs/streaming.md on a host with systemd, through a power cut. The guide runs bareplane,
-# kafka-topics, dag-render, db-extract, kafka-relay, stream-agg, lake-sink, kafka-lag and lake-query.
+# kafka-topics, dag-render, db-capture, copy-diff, db-extract, kafka-relay, stream-agg, lake-sink, kafka-lag and lake-query.
 # Weight: 0.75
 # Needs: root, need_cluster_hosts, need_stream_site
 . "$(dirname "$0")/../lib.sh"
@@ -38,7 +38,7 @@ pyiceberg() {
     "$PYICEBERG" "$ROOT/tests/oracles/iceberg_tables.py" pyiceberg "$@"
 }
 eventually 180 lake_is_complete "${LAKE#file:}"
-expect 0 hosts exec w1 systemctl start bareplane-shop.{{compact,check}.orders-copy,check.lag}.service
+expect 0 hosts exec w1 systemctl start bareplane-shop.{maintain.copy,{compact,check}.orders-results,check.lag}.service
 expect 0 guide 7
 expect 0 on_machine 'grep -q "<svg" orders.html'
 proved "after a power cut, the lake has all $(sql 'select count(*) from orders') orders and their counts, and they are charted"
