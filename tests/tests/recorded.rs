@@ -72,6 +72,7 @@ pub(crate) fn cases(root: &Path) -> trycmd::TestCases {
 
 /// Commands that are covered by the end-to-end test of a whole workflow, instead of one named after them.
 const COVERED_BY_WORKFLOW_TEST: &[(&str, &str)] = &[
+    ("copy-diff", "streaming/capture.sh"),
     ("es-query", "logging/efk-ship.sh"),
     ("img-scan", "images/image-pipeline.sh"),
     ("zbx-send", "monitoring/zabbix.sh"),

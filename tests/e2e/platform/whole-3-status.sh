@@ -106,7 +106,7 @@ proved "the history lists the changes, and its undo command works"
 
 edit_document 'del(.monitoring, .logging, .image_updates, .cluster.backup.offsite, .cluster.certificate_renewal)'
 expect 0 cluster-up apply --part renewal,monitoring,logging,updates,offsite platform.yaml
-hosts exec cp1 sh -c '[ -z "$(ls /etc/bareplane/agents)" ] && ! systemctl -q is-active bareplane-logs-pods bareplane-checks.timer' || fail "agents are left"
+hosts exec cp1 sh -c '[ "$(ls /etc/bareplane/agents)" = approver.json ] && ! systemctl -q is-active bareplane-logs-pods bareplane-checks.timer' || fail "agents are left"
 [ -z "$(kubectl -n bareplane-updates get cronjobs,secrets -o name)" ] || fail "the updater is left"
 hosts exec cp3 mv /etc/kubernetes/manifests/etcd.yaml /root
 eventually 120 status_has 'any(.area == "etcd" and .status == "fail") and $findings[0].target == "cp3"'

@@ -17,7 +17,7 @@ dump() { "$(postgres_bin)/pg_dump" --clean "$url" "$@" >dump.sql; }
 restore() { postgres_do "$WORK/pg" -f dump.sql >/dev/null; }
 
 store() { expect 0 lake-sink --url file:lake --topic T --source "from$1" < <(printf '{"id":%s}\n' "$@"); }
-append() { warehouse-load apply --url "$url" --table facts --lake file:lake; }
+append() { warehouse-load apply --url "$url" --table facts --lake file:lake --on-empty refill; }
 assert_loaded() {
   expect 0 append
   [ "$(sql 'TABLE facts ORDER BY id' | xargs)" = "$1" ] || fail "after $2, the table has $(sql 'TABLE facts' | xargs)"

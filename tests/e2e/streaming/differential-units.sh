@@ -31,7 +31,7 @@ create_table() {
   TABLES+=("t$((++NUMBER))")
   local start="CREATE TABLE t$NUMBER (id bigint PRIMARY KEY, n int, amount decimal(12,2), note text, c int); INSERT INTO t$NUMBER SELECT seq, 0, seq / 8.0, 'a', seq FROM"
   both "$start generate_series(1, 3000) seq" "$start seq_1_to_3000"
-  echo "${TABLES[*]}" >tables
+  echo "${TABLES[*]}" >table-names
 }
 for _ in 1 2 3 4 5; do create_table; done
 expect 0 on_machine "$(guide_step streaming 1 | head -2)"
@@ -47,7 +47,7 @@ expect 0 on_machine "$(guide_step streaming 3)"
 keep_writing() {
   local tables table id
   while [ ! -e closed ]; do
-    read -ra tables <tables || continue
+    read -ra tables <table-names || continue
     table=${tables[RANDOM % ${#tables[@]}]} id=$((RANDOM % 3000))
     set -- "UPDATE $table SET n = n + 1, amount = -amount WHERE id % 97 = $((id % 97)); DELETE FROM $table WHERE id IN ($id, -$id - 1, $id + 1);
       INSERT INTO $table (id, n, note) VALUES ($id, 0, NULL), ($id + 1, 0, 'it''s \"odd\"	😀 \\\\N'); UPDATE $table SET id = -id - 1 WHERE id = $id"
@@ -74,7 +74,7 @@ disturb() {
     change-key) both "ALTER TABLE $table DROP CONSTRAINT ${table}_pkey, ADD PRIMARY KEY (id, n)" "ALTER TABLE $table DROP PRIMARY KEY, ADD PRIMARY KEY (id, n)" ;;
     truncate) both "TRUNCATE $table" ;;
     create) create_table ;;
-    drop) both "DROP TABLE ${TABLES[0]}" && TABLES=("${TABLES[@]:1}") && echo "${TABLES[*]}" >tables ;;
+    drop) both "DROP TABLE ${TABLES[0]}" && TABLES=("${TABLES[@]:1}") && echo "${TABLES[*]}" >table-names ;;
     recreate) both "DROP TABLE $table; CREATE TABLE $table (id bigint PRIMARY KEY, n int, amount decimal(20,4), note text)" ;;
     foreign-message) for topic in {,my_}"$table"; do within 180 has_topic "$topic" && echo just-a-test | kcat -b "$KAFKA" -P -t "$topic"; done ;;
     expire)
@@ -105,8 +105,8 @@ differing() {
 # Whether all that still differs is named with a command, and the health check waits for nothing.
 has_settled() {
   sleep 5 && health && jq_check -s 'none(.[]; .record == "finding" and .check != "table-limit" and (.status != "fail" or (.fix | test("^(db-capture|remove the cause,)") | not)))' health.ndjson &&
-    { differing pg | sed 's/^/database --table /' && differing my my_ | sed 's/^/my --table /'; } >differing &&
-    ! grep -vxFf <(remedies <health.ndjson | sed 's/.* --step //') differing
+    { differing pg | sed 's/^/database --table /' && differing my my_ | sed 's/^/my --table /'; } >differences &&
+    ! grep -vxFf <(remedies <health.ndjson | sed 's/.* --step //') differences
 }
 is_repaired() { has_settled && [ -z "$(remedies <health.ndjson)" ]; }
 
