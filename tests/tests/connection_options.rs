@@ -13,7 +13,7 @@ const OPTIONS: [&str; 6] =
 const EXCEPTIONS: &[(&[&str], &str)] = &[
     (&["fluent-out"], "speaks the forward protocol, which has TLS but no HTTP proxy"),
     (
-        &["db-capture", "kafka-lag", "kafka-relay", "kafka-topics", "stream-agg"],
+        &["db-capture", "kafka-lag", "kafka-relay", "kafka-topics", "record-clean", "stream-agg"],
         "connects with librdkafka and its properties",
     ),
     (

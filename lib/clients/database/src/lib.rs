@@ -28,6 +28,7 @@ mod changes;
 mod column_types;
 mod error;
 mod hosts;
+pub mod jdbc;
 mod json;
 #[cfg(not(minimal_build))]
 pub mod load;

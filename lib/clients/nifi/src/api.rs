@@ -92,6 +92,19 @@ impl Api {
         Self { http: self.http.with_stop(stop), base_url: self.base_url.clone(), deadline: self.deadline }
     }
 
+    /// Logs in with a password, and returns a bearer token.
+    ///
+    /// # Errors
+    /// As [`Api::get`]. NiFi issues tokens only over HTTPS.
+    pub fn log_in(&self, user: &str, password: &str) -> Result<String> {
+        let [user, password] = [user, password].map(|text| http_client::percent_encode(text, ""));
+        let request = Request::new("POST", &format!("{}/access/token", self.base_url))
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(format!("username={user}&password={password}"));
+        let token = self.http.send(&request, self.deadline)?.error_for_status()?.bytes(1 << 20)?;
+        Ok(String::from_utf8_lossy(&token).trim().to_owned())
+    }
+
     /// Sends a GET request for a path below `/nifi-api`.
     ///
     /// # Errors

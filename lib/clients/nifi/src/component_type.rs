@@ -26,6 +26,7 @@ impl ComponentType {
     pub fn property_name(&self, name: &'static str, release: Release) -> &'static str {
         match self.renamed_properties.iter().find(|(new_name, _)| *new_name == name) {
             Some((_, old_name)) if release < PROPERTY_RENAME_RELEASE => old_name,
+            Some(("Max Rows Per FlowFile", _)) if release < Release(2, 8) => "Max Rows Per Flow File",
             _ => name,
         }
     }
@@ -48,7 +49,7 @@ pub const QUERY_DATABASE_TABLE_RECORD: ComponentType = standard_processor(
         ("Database Type", "db-fetch-db-type"),
         ("Additional WHERE Clause", "db-fetch-where-clause"),
         ("Record Writer", "qdbtr-record-writer"),
-        ("Max Rows Per Flow File", "qdbt-max-rows"),
+        ("Max Rows Per FlowFile", "qdbt-max-rows"),
         ("Use Avro Logical Types", "dbf-user-logical-types"),
     ],
 );
@@ -58,8 +59,10 @@ pub const ROUTE_TEXT: ComponentType =
     standard_processor("org.apache.nifi.processors.standard.RouteText", &[]);
 
 /// Replaces text by regular expression.
-pub const REPLACE_TEXT: ComponentType =
-    standard_processor("org.apache.nifi.processors.standard.ReplaceText", &[]);
+pub const REPLACE_TEXT: ComponentType = standard_processor(
+    "org.apache.nifi.processors.standard.ReplaceText",
+    &[("Search Value", "Regular Expression")],
+);
 
 /// Splits text into one flow file per line.
 pub const SPLIT_TEXT: ComponentType =
@@ -112,7 +115,7 @@ pub const PUBLISH_KAFKA: ComponentType = ComponentType {
 pub const DBCP_CONNECTION_POOL: ComponentType = ComponentType {
     class: "org.apache.nifi.dbcp.DBCPConnectionPool",
     artifact: "nifi-dbcp-service-nar",
-    renamed_properties: &[("Database Driver Location(s)", "database-driver-locations")],
+    renamed_properties: &[("Database Driver Locations", "database-driver-locations")],
     service_api: Some(("org.apache.nifi.dbcp.DBCPService", SERVICES_API_NAR)),
 };
 
@@ -120,7 +123,7 @@ pub const DBCP_CONNECTION_POOL: ComponentType = ComponentType {
 pub const JSON_RECORD_SET_WRITER: ComponentType = ComponentType {
     class: "org.apache.nifi.json.JsonRecordSetWriter",
     artifact: "nifi-record-serialization-services-nar",
-    renamed_properties: &[("Output Grouping", "output-grouping")],
+    renamed_properties: &[("Output Grouping", "output-grouping"), ("Suppress Null Values", "suppress-nulls")],
     service_api: Some(("org.apache.nifi.serialization.RecordSetWriterFactory", SERVICES_API_NAR)),
 };
 

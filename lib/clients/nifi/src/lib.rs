@@ -32,6 +32,7 @@ mod catalogue;
 mod check;
 mod compare;
 pub mod component_type;
+mod descriptors;
 mod entity;
 mod error;
 mod escape;

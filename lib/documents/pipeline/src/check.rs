@@ -32,6 +32,7 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_engines();
         validator.check_workloads();
         validator.check_captures();
+        validator.check_queries_and_transforms();
     }
 }
 
@@ -46,7 +47,6 @@ impl Validator<'_> {
     fn steps(&self) -> impl Iterator<Item = (String, &str)> {
         let pipeline = self.pipeline;
         let sources = pipeline.sources.iter().enumerate();
-        let windows = pipeline.windows.iter().enumerate();
         let sinks = pipeline.sinks.iter().enumerate();
         sources
             .map(|(n, step)| (format!("sources[{n}]"), step.name.as_str()))
@@ -57,7 +57,7 @@ impl Validator<'_> {
                     .enumerate()
                     .map(|(n, step)| (format!("captures[{n}]"), step.name.as_str())),
             )
-            .chain(windows.map(|(n, step)| (format!("windows[{n}]"), step.name.as_str())))
+            .chain(pipeline.topic_steps().into_iter().map(|step| (step.path, step.name.as_str())))
             .chain(sinks.map(|(n, step)| (format!("sinks[{n}]"), step.name())))
     }
 
@@ -206,6 +206,20 @@ impl Validator<'_> {
         self.pipeline.capture_problems().into_iter().for_each(|(path, reason)| self.report(path, reason));
     }
 
+    fn check_queries_and_transforms(&self) {
+        let (pipeline, topics) = (self.pipeline, key_set(&self.pipeline.topics));
+        for step in pipeline.topic_steps().iter().filter(|step| step.windows.is_none()) {
+            for (key, topic) in step.from.iter().map(|topic| ("from", topic)).chain([("to", &step.to)]) {
+                self.check_defined(format!("{}.{key}", step.path), "topic", topic, &topics);
+            }
+        }
+        let queries =
+            pipeline.queries.iter().enumerate().flat_map(|(n, step)| pipeline.query_problems(n, step));
+        let transforms =
+            pipeline.transforms.iter().enumerate().flat_map(|(n, step)| pipeline.transform_problems(n, step));
+        queries.chain(transforms).for_each(|(path, reason)| self.report(path, reason));
+    }
+
     fn check_workloads(&self) {
         let steps = self.steps().map(|(_, name)| name).collect();
         for (name, workload) in &self.pipeline.workloads {
@@ -217,20 +231,19 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that no window step reads its own output, directly or through other steps.
+    /// Checks that no step reads its own output, directly or through other steps.
     fn check_cycles(&self) {
         let mut downstream_topics: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (n, step) in self.pipeline.windows.iter().enumerate() {
-            let inputs = step.from.iter().chain(step.join.as_ref().map(|join| &join.topic));
-            for topic in inputs {
-                if *topic == step.to {
-                    self.report(format!("windows[{n}].to"), format!("{topic} is also read by this step"));
+        for step in self.pipeline.topic_steps() {
+            for topic in step.from {
+                if topic == step.to {
+                    self.report(format!("{}.to", step.path), format!("{topic} is also read by this step"));
                     return;
                 }
-                downstream_topics.entry(topic).or_default().push(&step.to);
+                downstream_topics.entry(topic).or_default().push(step.to);
             }
         }
-        for (n, step) in self.pipeline.windows.iter().enumerate() {
+        for step in self.pipeline.topic_steps() {
             let mut reached_topics = BTreeSet::new();
             let mut pending_topics = vec![step.to.as_str()];
             while let Some(topic) = pending_topics.pop() {
@@ -238,8 +251,9 @@ impl Validator<'_> {
                     pending_topics.extend(downstream_topics.get(topic).into_iter().flatten());
                 }
             }
-            if let Some(topic) = step.from.iter().find(|topic| reached_topics.contains(topic.as_str())) {
-                self.report(format!("windows[{n}].to"), format!("its output comes back to it: {topic}"));
+            let inputs = step.windows.map_or(step.from, |windows| windows.from.iter().collect());
+            if let Some(topic) = inputs.iter().find(|topic| reached_topics.contains(topic.as_str())) {
+                self.report(format!("{}.to", step.path), format!("its output comes back to it: {topic}"));
             }
         }
     }

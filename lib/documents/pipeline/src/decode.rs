@@ -12,10 +12,10 @@ use crate::expressions::{Aggregate, Partition};
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
     NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
-    SourceEngine, TableFormat, Topic, ValueFormat, Warehouse, Watch, Windows,
+    SourceEngine, TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
-use crate::{capture, clean, cron, defaults, validators, workload};
+use crate::{capture, clean, cron, defaults, query, transform, validators, workload};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -54,11 +54,14 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
         captures,
         sources: keys.optional_or("sources", Vec::new(), |f| f.list(|f| Some(decode_source(f)))),
         windows: keys.optional_or("windows", Vec::new(), |f| f.list(|f| Some(decode_window_step(f)))),
+        transforms: keys.optional_or("transforms", Vec::new(), |f| f.list(|f| Some(transform::decode(f)))),
+        queries: keys.optional_or("queries", Vec::new(), |f| f.list(|f| Some(query::decode(f)))),
         sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(decode_sink(f)))),
         schedule: keys.optional("schedule", decode_schedule),
         watch: keys.optional_or("watch", Watch::default(), decode_watch),
         pods: keys.optional("pods", workload::decode_pods).unwrap_or_default(),
         nifi: keys.optional("nifi", workload::decode_nifi).unwrap_or_default(),
+        spark: keys.optional("spark", query::decode_spark).unwrap_or_default(),
         workloads: keys.optional_or("workloads", BTreeMap::new(), |f| {
             decode_named_entries(f, |name, f| Some((name.to_owned(), workload::decode_workload(f)?)))
         }),
@@ -275,6 +278,7 @@ fn decode_window_step(field: &Field) -> Windows {
             idle: None,
             lateness: Span::default(),
             late: None,
+            unit: None,
         },
         window: Shape::Tumbling(Span::default()),
         by: Vec::new(),
@@ -324,9 +328,14 @@ fn decode_event_time(field: &Field) -> Option<EventTime> {
         idle: keys.optional("idle", validators::positive_span),
         lateness: keys.optional_or("lateness", Span::default(), Field::parse),
         late: keys.optional("late", validators::topic),
+        unit: keys.optional("unit", decode_time_unit),
     };
     keys.finish();
     Some(time)
+}
+
+pub(crate) fn decode_time_unit(field: &Field) -> Option<TimeUnit> {
+    field.one_of(&[("s", TimeUnit::S), ("ms", TimeUnit::Ms), ("us", TimeUnit::Us)])
 }
 
 fn decode_window_shape(field: &Field) -> Option<Shape> {

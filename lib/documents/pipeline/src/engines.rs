@@ -12,7 +12,7 @@ pub fn is_nifi_identifier(name: &str) -> bool {
     name.starts_with(|c: char| !c.is_numeric()) && name.chars().all(|c| c.is_alphanumeric() || c == '_')
 }
 
-fn applicable<const N: usize>(limits: [(bool, String, &str); N]) -> Vec<Unsupported> {
+pub(crate) fn applicable<const N: usize>(limits: [(bool, String, &str); N]) -> Vec<Unsupported> {
     limits.into_iter().filter(|limit| limit.0).map(|(_, path, reason)| (path, reason.to_owned())).collect()
 }
 
@@ -102,37 +102,38 @@ impl Pipeline {
 
     /// Returns the settings that keep Spark from running a step.
     pub fn spark_limits(&self, step: &Windows) -> Vec<Unsupported> {
-        let path = |key: &str| format!("{}.{key}", step.name);
-        let mut limits = applicable([
-            (step.join.is_some(), path("join"), "the Spark job cannot join topics; use engine: native"),
-            (
-                step.dedupe.is_some(),
-                path("dedupe"),
-                "the Spark job cannot remove duplicates; use engine: native",
-            ),
-            (
-                step.emit != Emit::Final && step.time.lateness.ms > 0,
-                path("emit"),
-                "the Spark job only sends final windows",
-            ),
-        ]);
-        for (name, topic) in
-            step.from.iter().chain([&step.to]).filter_map(|name| self.topics.get_key_value(name))
-        {
-            limits.extend(applicable([
+        let has_revisions = step.emit != Emit::Final && step.time.lateness.ms > 0;
+        let limits = applicable([(
+            has_revisions,
+            format!("{}.emit", step.name),
+            "the Spark job only sends final windows",
+        )]);
+        [limits, self.spark_topic_limits(step.inputs(), &step.to, "; use engine: native")].concat()
+    }
+
+    /// Returns the settings of topics that keep Spark from reading or writing them. Each reason ends with `advice`.
+    pub(crate) fn spark_topic_limits<'a>(
+        &self,
+        from: impl Iterator<Item = &'a String>,
+        to: &'a String,
+        advice: &str,
+    ) -> Vec<Unsupported> {
+        let topics = from.chain([to]).filter_map(|name| self.topics.get_key_value(name));
+        let limits = topics.flat_map(|(name, topic)| {
+            applicable([
                 (
                     topic.format != ValueFormat::Json,
                     format!("topics.{name}.format"),
-                    "the Spark job reads and writes only JSON; use engine: native",
+                    "the Spark job reads and writes only JSON",
                 ),
                 (
-                    *name == step.to && topic.partitioner == Some(Partitioner::Crc32),
+                    name == to && topic.partitioner == Some(Partitioner::Crc32),
                     format!("topics.{name}.partitioner"),
-                    "Spark partitions by murmur2; use engine: native",
+                    "Spark partitions by murmur2",
                 ),
-            ]));
-        }
-        limits
+            ])
+        });
+        limits.map(|(path, reason)| (path, reason + advice)).collect()
     }
 
     /// Returns the limits of all steps with `engine: spark`. They do not invalidate the document, since stream-agg can

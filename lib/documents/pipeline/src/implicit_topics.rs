@@ -37,13 +37,11 @@ impl Pipeline {
         for source in &self.sources {
             topics.insert(Self::reject_topic(&source.to), reject_settings(&source.to));
         }
-        for step in &self.windows {
-            for name in step.from.iter().chain(step.join.as_ref().map(|join| &join.topic)) {
-                topics.insert(Self::reject_topic(name), reject_settings(name));
-            }
-            if step.engine == Engine::Native {
-                topics.insert(self.state_topic(step), self.state_topic_settings(step));
-            }
+        for name in self.topic_steps().into_iter().flat_map(|step| step.from) {
+            topics.insert(Self::reject_topic(name), reject_settings(name));
+        }
+        for step in self.windows.iter().filter(|step| step.engine == Engine::Native) {
+            topics.insert(self.state_topic(step), self.state_topic_settings(step));
         }
         topics.extend(self.topics.iter().map(|(name, topic)| (name.clone(), topic.clone())));
         topics

@@ -19,8 +19,12 @@ mod expressions;
 mod field_path;
 mod implicit_topics;
 mod model;
+mod query;
 #[cfg(feature = "schema")]
 mod schema;
+mod time_warnings;
+mod topic_step;
+mod transform;
 mod validators;
 mod warnings;
 mod workload;
@@ -32,10 +36,13 @@ pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef
 pub use model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
     NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
-    SourceEngine, TableFormat, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
+    SourceEngine, TableFormat, TimeUnit, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
 };
+pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};
 #[cfg(feature = "schema")]
 pub use schema::schema;
+pub use topic_step::TopicStep;
+pub use transform::Transform;
 pub use units::{Size, Span};
 pub use warnings::Warning;
 pub use workload::{Nifi, Pods, Workload};
@@ -57,6 +64,11 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
         _ => Err(problems.into_sorted()),
     }
+}
+
+/// Returns the line of a path in a document, such as `queries[0].sql`; `None` if the text is not YAML.
+pub fn line_of(text: &str, path: &str) -> Option<u32> {
+    Some(yaml::parse(text).ok()?.locate(path).0)
 }
 
 // The tests in `tests/` use the crate by its name.

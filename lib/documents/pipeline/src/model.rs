@@ -9,6 +9,8 @@ use crate::capture::Capture;
 use crate::clean::Rule;
 use crate::defaults;
 use crate::expressions::{Aggregate, Partition, SecretRef};
+use crate::query::{Query, Spark};
+use crate::transform::Transform;
 use crate::workload::{Nifi, Pods, Workload};
 use crate::zone::{Weekday, Zone};
 
@@ -39,6 +41,12 @@ pub struct Pipeline {
     /// The steps that aggregate topics in time windows.
     #[serde(default)]
     pub windows: Vec<Windows>,
+    /// The steps that clean the rows of a topic.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub transforms: Vec<Transform>,
+    /// The steps that run SQL over topics.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub queries: Vec<Query>,
     /// The steps that store the rows of topics.
     #[serde(default)]
     pub sinks: Vec<Sink>,
@@ -50,6 +58,9 @@ pub struct Pipeline {
     /// The server for the sources with `engine: nifi`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub nifi: Nifi,
+    /// The settings of the steps that Spark runs.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub spark: Spark,
     /// The sizes of steps on Kubernetes, by step name.
     #[serde(default, skip_serializing_if = "is_default")]
     pub workloads: BTreeMap<String, Workload>,
@@ -381,6 +392,22 @@ pub struct EventTime {
     pub lateness: Span,
     /// The topic for rows that arrive too late; null to only count them.
     pub late: Option<String>,
+    /// The unit of a time that is a number; absent for text.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unit: Option<TimeUnit>,
+}
+
+/// The unit of a time that is counted from 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum TimeUnit {
+    /// Seconds.
+    S,
+    /// Milliseconds.
+    Ms,
+    /// Microseconds.
+    Us,
 }
 
 /// The type of window. Exactly one must be given.
@@ -428,9 +455,9 @@ pub enum Emit {
     /// Once, when the window closes.
     #[default]
     Final,
-    /// Whenever the results change.
+    /// At the end of the window, and again with each row within its lateness.
     Update,
-    /// Whenever the results change, and when the window closes.
+    /// As with `update`, and once more when the window closes.
     Both,
 }
 

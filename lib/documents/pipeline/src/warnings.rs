@@ -20,7 +20,7 @@ pub struct Warning {
 
 impl Pipeline {
     /// Warns about snapshot sources whose rows are counted downstream. Every run writes the whole table to
-    /// the topic again, so each row is counted once per run.
+    /// the topic again, so each row is counted once per run. Also warns about the order and partitioning of inputs.
     pub fn warnings(&self) -> Vec<Warning> {
         let snapshots = self.sources.iter().enumerate().filter(|(_, source)| source.mode == Mode::Snapshot);
         snapshots
@@ -37,6 +37,7 @@ impl Pipeline {
                     steps: affected_steps.iter().map(|&step| step.to_owned()).collect(),
                 })
             })
+            .chain(self.time_warnings())
             .collect()
     }
 

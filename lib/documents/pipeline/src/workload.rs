@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 use units::Size;
 use yaml::Field;
 
 use crate::decode::{decode_named_entries, names_or_empty};
-use crate::model::{Engine, Mode, Pipeline, Sink};
+use crate::expressions::SecretRef;
+use crate::model::{Mode, Pipeline, Sink};
 use crate::validators;
 
 /// The size of a step on Kubernetes.
@@ -45,6 +47,27 @@ pub struct Pods {
     pub tolerations: Vec<String>,
 }
 
+impl Pods {
+    /// Adds these settings to the specification of a pod.
+    pub fn apply_to(&self, spec: &mut Value) {
+        let Self { service_account, pull_secrets, node_selector, tolerations } = self;
+        let settings = [
+            ("serviceAccountName", json!(service_account)),
+            ("imagePullSecrets", pull_secrets.iter().map(|name| json!({"name": name})).collect()),
+            ("nodeSelector", json!(node_selector)),
+            (
+                "tolerations",
+                tolerations.iter().map(|key| json!({"key": key, "operator": "Exists"})).collect(),
+            ),
+        ];
+        for (field, value) in
+            settings.into_iter().filter(|(_, value)| ![json!(null), json!([]), json!({})].contains(value))
+        {
+            spec[field] = value;
+        }
+    }
+}
+
 /// The server that runs the sources with `engine: nifi`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -54,6 +77,13 @@ pub struct Nifi {
     pub url: Option<String>,
     /// The file with a bearer token; null if none is needed.
     pub token_file: Option<String>,
+    /// The user with which each run logs in; absent for a token or a certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The source of that user's password: `env:NAME` or `file:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub password: Option<SecretRef>,
     /// The file with a client certificate and its key; null if none is needed.
     pub cert_file: Option<String>,
     /// The file with the trusted CAs; null for those of the system.
@@ -100,11 +130,16 @@ pub(crate) fn decode_nifi(field: &Field) -> Option<Nifi> {
     let nifi = Nifi {
         url: keys.optional("url", url),
         token_file: keys.optional("token_file", validators::file),
+        user: keys.optional("user", validators::name),
+        password: keys.optional("password", Field::parse),
         cert_file: keys.optional("cert_file", validators::file),
         ca_file: keys.optional("ca_file", validators::file),
         drivers: keys.optional("drivers", validators::file),
     };
     keys.finish();
+    if nifi.user.is_some() != nifi.password.is_some() || nifi.user.is_some() && nifi.token_file.is_some() {
+        field.report("give both user and password, or token_file");
+    }
     Some(nifi)
 }
 
@@ -116,7 +151,10 @@ impl Pipeline {
             self.sources.iter().any(|source| source.mode == Mode::Cdc && sink.topics().contains(&source.to))
         };
         let topics = match (window, self.sinks.iter().find(|sink| sink.name() == step)) {
-            (Some(window), _) if window.engine == Engine::Spark => return (1, "Spark scales by executors"),
+            _ if self.transforms.iter().any(|transform| transform.name == step) => {
+                return (1, "one process cleans all partitions");
+            }
+            _ if self.is_spark_step(step) => return (1, "Spark scales by executors"),
             (Some(window), _) => &window.from[..],
             (_, Some(sink)) if sink.capture().is_some() => {
                 return (1, "one process copies all tables of a capture");

@@ -99,6 +99,15 @@ pub fn yaml_string(text: &str) -> String {
     scalar
 }
 
+/// Quotes all but plain words. kubectl reads YAML 1.1, in which `no` and `on` are booleans.
+pub fn yaml_scalar(text: &str) -> String {
+    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "./-".contains(c));
+    let is_keyword =
+        "y n yes no on off true false null".split(' ').any(|word| word.eq_ignore_ascii_case(text));
+    if is_word && !is_keyword { text.to_owned() } else { yaml_string(text) }
+}
+
 /// Percent-encodes a text as one URL component (RFC 3986, section 2). The reserved characters in `allowed`
 /// are not encoded.
 pub fn percent_encode(text: &str, allowed: &str) -> String {

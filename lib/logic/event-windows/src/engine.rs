@@ -235,6 +235,15 @@ impl Engine {
         (self.watermark_us > i64::MIN).then_some(self.watermark_us)
     }
 
+    /// Returns lower bounds for the start and the end of every window that may still be emitted.
+    pub fn earliest_open_window(&self) -> (i64, i64) {
+        let end_us = self.watermark_us.saturating_sub(self.plan.lateness_us);
+        match &self.store {
+            WindowStore::Sessions(sessions) => (sessions.earliest_start_us().min(end_us), end_us),
+            WindowStore::Panes(_) => (end_us.saturating_sub(self.plan.windows.max_length_us()), end_us),
+        }
+    }
+
     /// Estimates the memory used by the open windows, not counting the growth of sketches.
     pub fn memory_bytes(&self) -> usize {
         self.memory_bytes

@@ -34,6 +34,14 @@ impl Sessions {
         Self { gap_us, open_by_key: HashMap::default(), timers: BTreeSet::new() }
     }
 
+    pub(crate) fn earliest_start_us(&self) -> i64 {
+        self.open_by_key
+            .values()
+            .filter_map(|sessions| sessions.keys().next().copied())
+            .min()
+            .unwrap_or(i64::MAX)
+    }
+
     pub(crate) fn next_fire_us(&self) -> i64 {
         self.timers.first().map_or(i64::MAX, |(fire_us, _)| *fire_us)
     }

@@ -11,6 +11,7 @@ mod extract;
 mod lag;
 mod lake;
 mod message;
+mod step_progress;
 mod warehouse;
 
 pub use bookmark::{Bookmark, Fingerprint};
@@ -22,4 +23,5 @@ pub use extract::{
 pub use lag::{Lag, LagState};
 pub use lake::{LakeColumn, LakeFile, LakeMaintenance, LakeTable};
 pub use message::Message;
+pub use step_progress::{RecentRows, WindowProgress};
 pub use warehouse::{Load, LoadPlan};

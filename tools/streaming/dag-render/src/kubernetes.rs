@@ -23,10 +23,11 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
             _ => objects.push(deployment(site, step, &service_pod(site, step))),
         }
     }
+    let pipeline = &site.pipeline;
+    let has_findings =
+        !(pipeline.captures.is_empty() && pipeline.transforms.is_empty() && pipeline.queries.is_empty());
     // The platform's alarms see failed jobs, but not the exporter's metrics.
-    if let Some(check) =
-        steps.iter().find(|step| step.id == "check.lag" && !site.pipeline.captures.is_empty())
-    {
+    if let Some(check) = steps.iter().find(|step| step.id == "check.lag" && has_findings) {
         let mut job = cron_job(
             site,
             &Step { id: "check.health".to_owned(), commands: check.commands.clone(), ..Step::default() },
@@ -37,17 +38,8 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
         objects.push(job);
     }
     let documents: String =
-        objects.iter().map(|object| format!("---\n{}", yaml::write(object, scalar))).collect();
+        objects.iter().map(|object| format!("---\n{}", yaml::write(object, quoting::yaml_scalar))).collect();
     format!("# Rendered by dag-render: change the document, not this file.\n{documents}")
-}
-
-/// Quotes all but plain words. kubectl reads YAML 1.1, in which `no` and `on` are booleans.
-fn scalar(text: &str) -> String {
-    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "./-".contains(c));
-    let is_keyword =
-        "y n yes no on off true false null".split(' ').any(|word| word.eq_ignore_ascii_case(text));
-    if is_word && !is_keyword { text.to_owned() } else { quoting::yaml_string(text) }
 }
 
 fn service_pod(site: &Site, step: &Step) -> Value {

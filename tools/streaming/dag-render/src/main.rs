@@ -1,7 +1,7 @@
 //! Renders a pipeline for Airflow, Kubernetes or systemd.
 //!
 //! By default, it creates one Python file for Airflow 3. The DAG has a task for each capture, source,
-//! window step and sink, and for the checks before and after. A task runs after those that write its topics.
+//! transform, window, query and sink, and for the checks before and after. A task runs after those that write its topics.
 //! The same document always gives the same file.
 //!
 //! To render a DAG, and to check in CI that the file is up to date:
@@ -58,7 +58,7 @@
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
 //! that the document names. The file contains no secrets, and importing it needs neither a database nor the
-//! network. Steps with `engine: spark` run the files that spark-render(1) wrote to `--spark`.
+//! network. Queries and steps with `engine: spark` run the files that spark-render(1) wrote to `--spark`.
 //!
 //! # Pods
 //! With `--image`, each task of the DAG is a pod. The workers then need only Airflow's provider cncf.kubernetes, and the
@@ -73,13 +73,15 @@
 //! spark-render(1).
 //!
 //! # Services
-//! Windows, lakes and key-value stores follow their topics. A source is read again after `every`, and a warehouse is
+//! Transforms, windows, queries, lakes and key-value stores follow their topics.
+//! A source is read again after `every`, and a warehouse is
 //! loaded each minute. Lakes are compacted and checked daily. NiFi's flow is applied, started and watched; it runs until
 //! `nifi-flow stop`. Create the topics first, with kafka-topics(1), and never run a step in two ways at once.
 //!
 //! On Kubernetes, each step is a Deployment, sized by the document's `workloads`. A pod is ready once its command has made
 //! progress, and is restarted after `schedule.timeout` without any; Spark has no probes. The Service `PIPELINE-check-lag`
-//! has the metrics of kafka-lag(1). With a capture, the `CronJob` `PIPELINE-check-health` fails while that finds a problem.
+//! has the metrics of kafka-lag(1). With a capture, a transform or a query,
+//! the `CronJob` `PIPELINE-check-health` fails while that finds a problem.
 //! The manifest can be an add-on of the platform, or a file for Argo CD.
 //!
 //! With systemd, `bareplane-PIPELINE.target` starts one process for each step, as the user bareplane. Variables come from
@@ -123,9 +125,9 @@ struct Args {
     /// Run the steps in pods of this image, which has Bareplane's commands
     #[arg(long, value_name = "IMAGE", required_if_eq("target", "kubernetes"), conflicts_with_all = ["document", "state", "spark"])]
     image: Option<String>,
-    /// Image of the pods that run Spark
-    #[arg(long, value_name = "IMAGE", default_value = "apache/spark:4.2.0-python3", requires = "image")]
-    spark_image: String,
+    /// Image of the pods that run Spark [default: apache/spark:VERSION-python3]
+    #[arg(long, value_name = "IMAGE", requires = "image")]
+    spark_image: Option<String>,
     /// Namespace of the pods [default: for a DAG, the pipeline's name; a manifest names none]
     #[arg(long, value_name = "NAME", requires = "image")]
     namespace: Option<String>,
@@ -280,6 +282,6 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
             airflow::render(&pipeline, &steps, site.as_ref(), paths.state_dir, &args.start),
         )],
         (_, Some(site)) => vec![(format!("{name}.yaml"), kubernetes::render(site, &steps))],
-        (_, None) => systemd::render(&name, &steps, paths.state_dir)?,
+        (_, None) => systemd::render(&pipeline, &steps, paths.state_dir)?,
     })
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::{Context, Error, Input};
-use pipeline::{Engine, Pipeline, Pods, Size, Workload};
+use pipeline::{Pipeline, Size, Workload};
 use serde_json::{Value, json};
 
 use crate::Args;
@@ -67,7 +67,8 @@ impl Site {
                 "{path} becomes {DATA_DIR}/{file}, on a new volume that ties its steps to one node"
             ));
         }
-        let (namespace, spark_image) = (args.namespace.clone(), args.spark_image.clone());
+        let (namespace, spark_image) =
+            (args.namespace.clone(), args.spark_image.clone().unwrap_or_else(|| pipeline.spark.image()));
         Ok(Self {
             pipeline: pipeline.clone(),
             namespace,
@@ -80,11 +81,11 @@ impl Site {
 
     /// Returns the name of a task's objects. It gets a hash if it is too long, or if another task could have it.
     pub(crate) fn object_name(&self, id: &str) -> String {
-        let Pipeline { name: pipeline, captures, sources, windows, sinks, .. } = &self.pipeline;
+        let Pipeline { name: pipeline, captures, sources, sinks, .. } = &self.pipeline;
         let label = id.replacen('.', "-", 1);
         let mut steps = (sources.iter().map(|step| &*step.name))
             .chain(captures.iter().map(|step| &*step.name))
-            .chain(windows.iter().map(|step| &*step.name))
+            .chain(self.pipeline.topic_steps().into_iter().map(|step| &**step.name))
             .chain(sinks.iter().map(pipeline::Sink::name));
         let name = format!("{pipeline}-{label}");
         let mut valid = name.to_lowercase().replace(['.', '_'], "-");
@@ -202,11 +203,7 @@ impl Site {
 
     /// Returns the metadata and the specification of the pod that runs `command` for a task.
     pub(crate) fn pod(&self, step: &Step, command: &Argv, restart_policy: &str) -> Value {
-        let is_spark = self
-            .pipeline
-            .windows
-            .iter()
-            .any(|window| window.name == step.owner && window.engine == Engine::Spark);
+        let is_spark = self.pipeline.is_spark_step(&step.owner);
         let (user, memory) =
             if is_spark { (SPARK_USER, ["1536Mi", "4Gi"]) } else { (NOBODY, ["128Mi", "2Gi"]) };
         let (mut main, mut preparations) =
@@ -240,7 +237,7 @@ impl Site {
                 "volumes": volumes.collect::<Value>(),
             },
         });
-        add_pod_settings(&self.pipeline.pods, &mut pod["spec"]);
+        self.pipeline.pods.apply_to(&mut pod["spec"]);
         if !preparations.is_empty() {
             let containers = (1..)
                 .zip(&preparations)
@@ -254,23 +251,6 @@ impl Site {
                 json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
         }
         pod
-    }
-}
-
-fn add_pod_settings(
-    Pods { service_account, pull_secrets, node_selector, tolerations }: &Pods,
-    spec: &mut Value,
-) {
-    let settings = [
-        ("serviceAccountName", json!(service_account)),
-        ("imagePullSecrets", pull_secrets.iter().map(|name| json!({"name": name})).collect()),
-        ("nodeSelector", json!(node_selector)),
-        ("tolerations", tolerations.iter().map(|key| json!({"key": key, "operator": "Exists"})).collect()),
-    ];
-    for (field, value) in
-        settings.into_iter().filter(|(_, value)| ![json!(null), json!([]), json!({})].contains(value))
-    {
-        spec[field] = value;
     }
 }
 

@@ -61,7 +61,18 @@ impl References {
                 references.secret(&mut registry.password);
             }
         }
+        for query in &pipeline.queries {
+            if query
+                .lookups
+                .values()
+                .flat_map(|lookup| &lookup.lake)
+                .any(|lake| references.data_steps.contains(lake))
+            {
+                references.data_steps.insert(query.name.clone());
+            }
+        }
         let nifi = &mut pipeline.nifi;
+        references.secret(&mut nifi.password);
         for path in [&mut nifi.token_file, &mut nifi.cert_file, &mut nifi.ca_file].into_iter().flatten() {
             references.secret_file(path);
         }
@@ -106,13 +117,15 @@ impl References {
             }
             self.url(&mut database.url);
         }
-        let captured = pipeline
+        let native = pipeline
             .captures
             .iter_mut()
             .flat_map(|capture| capture.rules.values_mut())
-            .map(|rules| (&mut rules.clean, SourceEngine::Native));
+            .map(|rules| &mut rules.clean)
+            .chain(pipeline.transforms.iter_mut().map(|step| &mut step.clean))
+            .map(|rules| (rules, SourceEngine::Native));
         for (rules, engine) in
-            pipeline.sources.iter_mut().map(|source| (&mut source.clean, source.engine)).chain(captured)
+            pipeline.sources.iter_mut().map(|source| (&mut source.clean, source.engine)).chain(native)
         {
             for rule in rules {
                 match rule {

@@ -3,8 +3,8 @@
 use crate::steps::{Argv, Cadence, Step, argv};
 
 /// The commands that take `--metrics`. Those that never end write it every ten seconds.
-const WITH_METRICS: [&str; 6] =
-    ["db-capture", "db-extract", "stream-agg", "lake-sink", "kafka-relay", "warehouse-load"];
+const WITH_METRICS: [&str; 7] =
+    ["db-capture", "db-extract", "record-clean", "stream-agg", "lake-sink", "kafka-relay", "warehouse-load"];
 
 /// Arguments: the file, the command.
 const RUN: &str = r#"rm -f "$0"; exec "$@""#;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use pipeline::{
-    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, TableFormat, ValueFormat, Windows,
+    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, TableFormat, TopicStep, ValueFormat,
 };
 
 /// The paths that tasks use where they run.
@@ -108,7 +108,7 @@ impl Planner<'_> {
                 .filter(|source| source.engine == SourceEngine::Native)
                 .map(|source| self.source_step(source)),
         );
-        steps.extend(self.pipeline.windows.iter().map(|windows| self.window_step(windows)));
+        steps.extend(self.pipeline.topic_steps().iter().map(|step| self.topic_step(step)));
         steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
         steps.extend(self.lag_step(&steps));
         for sink in &self.pipeline.sinks {
@@ -149,7 +149,7 @@ impl Planner<'_> {
     /// Returns the tasks that write these topics, or else the first task.
     fn writers(&self, topics: &[String]) -> Vec<String> {
         let sources = self.sources().map(|source| (&source.to, &source.name));
-        let writers = sources.chain(self.pipeline.windows.iter().map(|windows| (&windows.to, &windows.name)));
+        let writers = sources.chain(self.pipeline.topic_steps().into_iter().map(|step| (step.to, step.name)));
         let mut ids: BTreeSet<_> =
             writers.filter(|(topic, _)| topics.contains(topic)).map(|(_, id)| id.clone()).collect();
         // A topic without another writer may be that of a captured table.
@@ -179,6 +179,8 @@ impl Planner<'_> {
         let options = [
             ("--url", &nifi.url),
             ("--token-file", &nifi.token_file),
+            ("--user", &nifi.user),
+            ("--password", &nifi.password.as_ref().map(ToString::to_string)),
             ("--cert-file", &nifi.cert_file),
             ("--ca-file", &nifi.ca_file),
             ("--timeout", &timeout),
@@ -253,13 +255,12 @@ impl Planner<'_> {
         Step { preparations: self.engine_check(name), has_state: true, cadence, ..step }
     }
 
-    fn window_step(&self, windows: &Windows) -> Step {
-        let (name, group) = (&windows.name, self.pipeline.consumer_group(windows));
-        let is_spark = windows.engine == Engine::Spark;
+    fn topic_step(&self, TopicStep { name, from, engine, windows, .. }: &TopicStep) -> Step {
+        let (group, is_spark) = (format!("{}.{name}", self.pipeline.name), *engine == Engine::Spark);
         let command = if is_spark {
             [argv("sh", [&format!("{}/{group}.sh", self.paths.spark_dir)]), self.in_dag(argv("--once", []))]
                 .concat()
-        } else {
+        } else if let Some(windows) = windows {
             // Without `--txn-id`, each replica chooses its own.
             [
                 self.step_command("stream-agg", name),
@@ -267,12 +268,24 @@ impl Planner<'_> {
                 self.in_dag(argv("--until end --txn-id", [&group])),
             ]
             .concat()
+        } else {
+            [self.step_command("record-clean --kafka", name), self.in_dag(argv("--until end", []))].concat()
         };
-        let topics: Vec<_> =
-            windows.from.iter().chain(windows.join.iter().map(|join| &join.topic)).cloned().collect();
-        let step = new_step(name, name, command, self.writers(&topics));
+        let mut upstream = self.writers(&from.iter().copied().cloned().collect::<Vec<_>>());
+        let query = self.pipeline.queries.iter().filter(|query| query.name == **name);
+        let lakes =
+            query.flat_map(|query| query.lookups.values()).filter_map(|lookup| self.pipeline.lake_of(lookup));
+        // A lake that stores results may depend on this query.
+        let is_result = |topic| self.pipeline.topic_steps().iter().any(|step| step.to == topic);
+        upstream.extend(
+            lakes
+                .filter(|lake| !lake.from.iter().any(is_result))
+                .map(|lake| lake.name.clone())
+                .collect::<BTreeSet<_>>(),
+        );
+        let step = new_step(name, name, command, upstream);
         Step {
-            preparations: self.engine_check(name),
+            preparations: windows.map(|_| self.engine_check(name)).unwrap_or_default(),
             retries_any_failure: is_spark,
             has_state: is_spark,
             ..step
@@ -342,7 +355,8 @@ impl Planner<'_> {
 
     /// Returns the check of lag and freshness, which follows all other tasks.
     fn lag_step(&self, steps: &[Step]) -> Option<Step> {
-        let Pipeline { watch, captures, windows, sinks, .. } = self.pipeline;
+        let Pipeline { watch, captures, transforms, queries, windows, sinks, .. } = self.pipeline;
+        let is_required = !(captures.is_empty() && transforms.is_empty() && queries.is_empty());
         let is_wanted =
             self.is_continuous || watch.lag_max.is_some() || watch.freshness.or(watch.age_max).is_some();
         let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
@@ -352,7 +366,7 @@ impl Planner<'_> {
             self.command("kafka-lag"),
             leaves.map(|step| step.id.clone()).collect(),
         );
-        (is_wanted && !(windows.is_empty() && sinks.is_empty()) || !captures.is_empty())
+        (is_wanted && !(windows.is_empty() && sinks.is_empty()) || is_required)
             .then_some(Step { cadence: Cadence::Every(MINUTE), ..step })
     }
 

@@ -6,7 +6,12 @@ use unit_file::exec_start;
 use crate::service;
 use crate::steps::{Cadence, Step};
 
-pub(crate) fn render(pipeline: &str, steps: &[Step], state_dir: &str) -> cli::Result<Vec<(String, String)>> {
+pub(crate) fn render(
+    document: &pipeline::Pipeline,
+    steps: &[Step],
+    state_dir: &str,
+) -> cli::Result<Vec<(String, String)>> {
+    let pipeline = &document.name;
     if !state_dir.starts_with('/')
         || !state_dir.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
     {
@@ -48,10 +53,16 @@ pub(crate) fn render(pipeline: &str, steps: &[Step], state_dir: &str) -> cli::Re
             // With `mixed`, a command stops its own children, after the current batch.
             format!("{preparations}{command}KillMode=mixed\nRestart=always\nRestartSec=10\n")
         };
+        // Ivy keeps Spark's jars below the home directory, and a system user has none.
+        let home = if document.is_spark_step(&step.owner) {
+            format!("Environment=SPARK_SUBMIT_OPTS=-Duser.home={state_dir}\n")
+        } else {
+            String::new()
+        };
         let body = format!(
             "PartOf={target}\nWants=network-online.target\nAfter=network-online.target\nStartLimitIntervalSec=0\n\n\
              [Service]\nUser=bareplane\nNoNewPrivileges=yes\nEnvironmentFile=-/etc/bareplane/{pipeline}.env\n\
-             {state_directory}WorkingDirectory={state_dir}\n{commands}"
+             {home}{state_directory}WorkingDirectory={state_dir}\n{commands}"
         );
         units.push(unit(format!("{name}.service"), &description, &body));
         units.extend(timer.map(|times| {

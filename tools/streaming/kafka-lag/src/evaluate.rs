@@ -68,7 +68,7 @@ pub(crate) struct Limits {
 
 /// Returns a message for each exceeded limit.
 pub(crate) fn limit_violations(
-    Measurement { records, newest_ages }: &Measurement,
+    Measurement { records, newest_ages, .. }: &Measurement,
     limits: Limits,
 ) -> Vec<String> {
     let mut violations = Vec::new();

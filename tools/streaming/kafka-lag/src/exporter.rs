@@ -31,7 +31,9 @@ fn render(measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) -> St
     let mut page = MetricsPage::new(Format::Prometheus);
     let flag = |is_set: bool| [(Vec::<(&str, &str)>::new(), f64::from(is_set))];
     page.add_family("kafka_lag_up", "Whether the last check succeeded.", flag(measurement.is_some()));
-    let Some((Measurement { records, newest_ages }, findings)) = measurement else { return page.finish() };
+    let Some((Measurement { records, newest_ages, .. }, findings)) = measurement else {
+        return page.finish();
+    };
     page.add_family("kafka_lag_alarm", "Whether a limit is exceeded, or messages were lost.", flag(is_alarm));
     let mut problems = BTreeMap::new();
     for finding in findings {

@@ -43,6 +43,12 @@
 //! Options override them. The groups of sinks and of
 //! Spark (`PIPELINE.STEP.spark`) count once they have offsets. Freshness does not apply to results that only these read.
 //!
+//! # Dropped rows
+//!
+//! With `--pipeline`, the findings `rows-late` and `rows-rejected` give status 1 at once. They name a window, query or
+//! transform that has dropped more than half of its recent rows of a topic: about the last thousand of each partition,
+//! and at least ten. They end when good rows prevail again.
+//!
 //! # Captures
 //!
 //! For the captures of a pipeline and their sinks, it also prints findings, each with its remedy. One that fails gives
@@ -76,6 +82,7 @@
 // `Monitor` runs the checks. For each one, `LagQuery` (in `query`) fetches offsets and message times from the
 // brokers and returns `Lag` records, and `evaluate` compares them with the `Limits`.
 mod captures;
+mod dropped_rows;
 mod evaluate;
 mod exporter;
 mod query;
@@ -184,13 +191,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Returns the query for the groups of a document's steps, or of one of them.
 fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQuery> {
-    let windows = document.windows.iter().map(|window| {
-        let (group, is_native) = (document.consumer_group(window), window.engine == Engine::Native);
-        (&*window.name, if is_native { group } else { format!("{group}.spark") }, is_native)
+    let topic_steps = document.topic_steps();
+    let steps = topic_steps.iter().map(|step| {
+        let (group, is_native) = (format!("{}.{}", document.name, step.name), step.engine == Engine::Native);
+        (
+            &**step.name,
+            if is_native { group } else { format!("{group}.spark") },
+            is_native || step.windows.is_none(),
+        )
     });
     let sinks = document.sinks.iter().filter(|sink| !sink.topics().is_empty() || sink.capture().is_some());
     let readers: Vec<_> =
-        windows.chain(sinks.map(|sink| (sink.name(), document.sink_group(sink), false))).collect();
+        steps.chain(sinks.map(|sink| (sink.name(), document.sink_group(sink), false))).collect();
     let mut query = LagQuery { include_newest_age: true, ..LagQuery::default() };
     for (_, group, is_required) in readers.iter().filter(|reader| step.is_none_or(|name| name == reader.0)) {
         if *is_required || step.is_some() { &mut query.groups } else { &mut query.optional_groups }
@@ -269,7 +281,9 @@ impl Monitor {
             let records = &measurement.records;
             records.iter().filter(|_| self.exporter.is_none()).try_for_each(|record| out.emit(record))?;
             out.flush()?;
-            let findings = self.capture_findings(connection, records)?;
+            let mut findings = self.capture_findings(connection, records)?;
+            findings
+                .extend(dropped_rows::findings(&measurement.outcomes).filter(|_| self.captures.is_some()));
             out.emit_findings(findings.iter().filter(|_| self.exporter.is_none()))?;
             let mut alarms = evaluate::data_loss_warnings(records);
             alarms.extend(findings.iter().filter(|finding| finding.is_failing()).map(captures::summary));

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Result, TopicPartition};
 use process::Retry;
-use streaming_records::Lag;
+use streaming_records::{Lag, RecentRows};
 
+use crate::dropped_rows::Outcomes;
 use crate::evaluate::{PartitionOffsets, Probe, compute_lag};
 
 /// The consumer groups and topics whose lag is requested.
@@ -28,6 +29,7 @@ pub(crate) struct LagQuery {
 /// The result of one check.
 pub(crate) struct Measurement {
     pub(crate) records: Vec<Lag>,
+    pub(crate) outcomes: Outcomes,
     /// The age in milliseconds of the newest message of each topic whose freshness counts; `None` if it is empty.
     pub(crate) newest_ages: BTreeMap<String, Option<u64>>,
 }
@@ -39,7 +41,7 @@ impl From<Vec<Lag>> for Measurement {
             let age = newest_ages.entry(record.topic.clone()).or_default();
             *age = age.iter().copied().chain(record.newest_age_ms).min();
         }
-        Self { records, newest_ages }
+        Self { records, outcomes: Outcomes::new(), newest_ages }
     }
 }
 
@@ -83,16 +85,20 @@ impl LagQuery {
                     .collect::<Vec<_>>()
             })
         });
-        let mut records = Vec::new();
+        let (mut records, mut outcomes) = (Vec::new(), Outcomes::new());
+        let mut take_records = |(records, of_group): (Vec<Lag>, Outcomes)| {
+            outcomes.extend(of_group);
+            records
+        };
         for result in results.by_ref().take(groups.len()) {
-            records.extend(result?);
+            records.extend(take_records(result?));
         }
         let mut measurement = Measurement::from(records);
         for result in results {
             match result {
                 // A user may be allowed to see only the required groups.
                 Err(Error::Auth(_)) => {}
-                records => measurement.records.extend(records?),
+                result => measurement.records.extend(take_records(result?)),
             }
         }
         partitions.retain(|TopicPartition { topic, .. }| {
@@ -100,7 +106,7 @@ impl LagQuery {
         });
         let unread = measure(connection, &cluster, "", &partitions, &BTreeMap::new(), true)?;
         measurement.newest_ages.extend(Measurement::from(unread).newest_ages);
-        Ok(measurement)
+        Ok(Measurement { outcomes, ..measurement })
     }
 
     fn fetch_group(
@@ -109,7 +115,7 @@ impl LagQuery {
         cluster: &Cluster,
         group: &str,
         partitions: &[TopicPartition],
-    ) -> Result<Vec<Lag>> {
+    ) -> Result<(Vec<Lag>, Outcomes)> {
         let committed_offsets = cluster.committed(group, partitions)?;
         let is_required = self.groups.iter().any(|name| name == group);
         if committed_offsets.is_empty() && is_required {
@@ -124,7 +130,17 @@ impl LagQuery {
             .filter(|partition| is_explicit || consumed_topics.contains(partition.topic.as_str()))
             .cloned()
             .collect();
-        measure(connection, cluster, group, &partitions, &committed_offsets, self.include_newest_age)
+        let mut outcomes = Outcomes::new();
+        for (partition, committed) in &committed_offsets {
+            outcomes
+                .entry((group.to_owned(), partition.topic.clone()))
+                .or_default()
+                .add(RecentRows::from_metadata(&committed.metadata));
+        }
+        Ok((
+            measure(connection, cluster, group, &partitions, &committed_offsets, self.include_newest_age)?,
+            outcomes,
+        ))
     }
 }
 

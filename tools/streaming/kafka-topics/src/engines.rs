@@ -27,10 +27,13 @@ const RECORD_RULE: Rule = Rule::new(
 
 const NATIVE: &str = "native";
 
-/// The steps whose engine is not the native one, by name.
+/// What `apply` records about the steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Engines {
+    /// The steps whose engine is not the native one, by name.
     steps: BTreeMap<String, StepEngine>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) windows: crate::windows::Definitions,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +49,7 @@ pub(crate) struct Comparison {
     pub(crate) desired: Engines,
     pub(crate) refusals: Vec<Finding>,
     pub(crate) unrecorded: Vec<Finding>,
+    pub(crate) changed_windows: Vec<Finding>,
 }
 
 pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster) -> cli::Result<Comparison> {
@@ -93,11 +97,13 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
                 .push(RECORD_RULE.finding(name, if engine == "spark" { Status::Warn } else { Status::Fail }));
         }
     }
+    (comparison.changed_windows, comparison.desired.windows) =
+        crate::windows::compare(pipeline, &recorded.windows, cluster)?;
     Ok(comparison)
 }
 
 /// Whether a topic has ever had a message, even if it has expired since.
-fn was_written(cluster: &Cluster, name: &str) -> kafka::Result<bool> {
+pub(crate) fn was_written(cluster: &Cluster, name: &str) -> kafka::Result<bool> {
     match cluster.topic(name) {
         Err(kafka::Error::NoSuchTopic(_)) => Ok(false),
         topic => Ok(cluster.end_offsets(&topic?.topic_partitions())?.values().any(|end| *end > 0)),

@@ -27,7 +27,7 @@
 //! ```
 //!
 //! Besides the document's `topics`, it creates the topics that the commands need: `NAME.reject`, with one
-//! partition, for each topic that a source writes or a window step reads, and `PIPELINE.STEP.parts` for the
+//! partition, for each topic that a source writes or another step reads, and `PIPELINE.STEP.parts` for the
 //! state of stream-agg(1). To set their partitions or replicas, name them in the document.
 //!
 //! # What is changed, and what is not
@@ -61,6 +61,12 @@
 //! `--adopt` accepts the change: use it if the rows are not from another engine, or if the sinks have keys and no window
 //! counts them. What dag-render(1) renders makes this check before a step runs.
 //!
+//! # Windows
+//!
+//! `apply` also records the settings of each window step. Once the step has run, you get the warning `window-change` if
+//! they change, or if a step with other settings takes over its topic. `plan` also warns about settings that distort
+//! results, such as a `dedupe` key by which the topic is not partitioned.
+//!
 //! # Undo
 //!
 //! It restores settings, unless someone has changed them since (`changed_since`), deletes topics that the
@@ -93,6 +99,7 @@ mod observe;
 mod ownership;
 mod plan;
 mod reconciler;
+mod windows;
 
 use std::process::ExitCode;
 

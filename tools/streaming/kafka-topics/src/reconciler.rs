@@ -114,7 +114,8 @@ impl Reconciler {
     pub(crate) fn check(&self, step: Option<&str>, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
-        let engine_findings = engines.refusals.into_iter().chain(engines.unrecorded);
+        let engine_findings =
+            engines.refusals.into_iter().chain(engines.unrecorded).chain(engines.changed_windows);
         if let Some(step) = step {
             let Pipeline { sources, windows, .. } = &self.pipeline;
             if !sources.iter().any(|source| source.name == step)
@@ -140,6 +141,10 @@ impl Reconciler {
         report_refusals("planning", &plan.refusals, out)?;
         out.emit_findings(left_over_findings(&plan, permissions))?;
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
+        out.emit_findings(&engines.changed_windows)?;
+        for pipeline::Warning { path, message, hint, .. } in self.pipeline.warnings() {
+            cli::warn_with_hint(format!("{path}: {message}"), hint);
+        }
         let unrecorded = engines.unrecorded.iter().filter(|_| plan.changes.is_empty());
         let are_engines_current =
             out.emit_findings(engines.refusals.iter().chain(unrecorded))? == Answer::Yes;
@@ -151,7 +156,12 @@ impl Reconciler {
         let (desired_topics, mut state) = self.observe_with_partitioners(&ledger)?;
         let adopted_claims = if permissions.adopt { state.adopt(&desired_topics) } else { Vec::new() };
         let plan = plan::plan(&desired_topics, &state, permissions);
-        let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
+        let mut engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
+        if permissions.adopt {
+            engines.desired.windows = crate::windows::definitions(&self.pipeline);
+        } else {
+            out.emit_findings(&engines.changed_windows)?;
+        }
         let engine_answer = out.emit_findings(engines.refusals.iter().filter(|_| !permissions.adopt))?;
         if report_refusals("applying", &plan.refusals, out)? == Answer::No || engine_answer == Answer::No {
             return Ok(Answer::No);

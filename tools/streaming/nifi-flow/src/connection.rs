@@ -1,10 +1,8 @@
 //! Converts database URLs and Kafka settings into the parameters that NiFi connects with.
 
-use database::{Environment, ParsedUrl, Url};
+use database::{Environment, ParsedUrl, Url, jdbc};
 use nifi::Parameter;
 use pipeline::{Kafka, Pipeline, SecretRef};
-
-use crate::jdbc;
 
 /// A database system that NiFi can read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

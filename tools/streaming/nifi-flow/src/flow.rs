@@ -20,7 +20,7 @@ const TIME_FORMATS: [(&str, &str); 3] = [
 const POOL_PROPERTIES: [&str; 5] = [
     "Database Connection URL",
     "Database Driver Class Name",
-    "Database Driver Location(s)",
+    "Database Driver Locations",
     "Database User",
     "Password",
 ];
@@ -126,6 +126,8 @@ pub(crate) fn render(
 fn add_shared_services(flow: &mut ProcessGroup, has_security: bool) -> Services {
     let mut writer_properties = vec![
         ("Output Grouping", "output-oneline".to_owned()),
+        ("Suppress Null Values", "never-suppress".to_owned()),
+        ("Pretty Print JSON", "false".to_owned()),
         ("Allow Scientific Notation", "false".to_owned()),
     ];
     writer_properties.extend(TIME_FORMATS.map(|(name, format)| (name, format.to_owned())));
@@ -133,6 +135,9 @@ fn add_shared_services(flow: &mut ProcessGroup, has_security: bool) -> Services 
     if has_security {
         let setting_names = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
         kafka_properties.extend(setting_names.map(|name| (name, format!("#{{kafka.{name}}}"))));
+    } else {
+        // The default is SSL from NiFi 2.11.
+        kafka_properties.push(("security.protocol", "PLAINTEXT".to_owned()));
     }
     Services {
         record_writer: flow.add_service(

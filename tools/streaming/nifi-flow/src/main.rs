@@ -9,9 +9,13 @@
 //! ```console
 //! $ nifi-flow render --pipeline pipeline.yaml --step b-orders | jq -r '.flowContents.processGroups[].processors[].name'
 //! Read
+//! Check the size
 //! Split
 //! Key
 //! Publish
+//! Name the reason
+//! Truncate large rows
+//! Publish rejected rows
 //! ```
 //!
 //! To install a flow in NiFi, start it and check it:
@@ -27,8 +31,15 @@
 //!
 //! The flow is a process group with the name of the pipeline. Each source has a group inside it, which reads,
 //! cleans and publishes. Numbers keep all their digits. Rejected rows go to the topic NAME.reject, unchanged,
-//! with the reason in the header `error`. Rows that cannot be sent are retried. Those that still fail after
-//! ten tries wait in a queue, and `status` reports them.
+//! with the reason in the header `error`. So does the first kilobyte of a row that is too large for the topic's
+//! `max.message.bytes` in the document, by default 1 MiB. While Kafka is unavailable, rows wait in their order. Those
+//! on which another processor fails ten times wait in a queue, and `status` reports them.
+//!
+//! Properties get the names of the server's release and descriptors.
+//!
+//! # Login
+//!
+//! NiFi's tokens last some hours. For scheduled runs, use `--user` and `--password`, or a client certificate.
 //!
 //! # Reading
 //!
@@ -115,7 +126,6 @@ mod connection;
 mod control;
 mod cron;
 mod flow;
-mod jdbc;
 mod journal;
 mod parameters;
 mod reconcile;

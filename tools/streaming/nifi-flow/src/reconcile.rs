@@ -66,8 +66,9 @@ impl<'a> Reconciler<'a> {
         let pipeline = options.read_pipeline()?;
         let api = server.connect()?;
         let version: Version = api.version().context(server.error_context())?;
-        let desired_flow = flow::render(&pipeline, options, &version)
+        let mut desired_flow = flow::render(&pipeline, options, &version)
             .map_err(|errors| Error::invalid_all(format!("rendering {}", pipeline.name), errors))?;
+        api.adapt_property_names(&mut desired_flow).context(server.error_context())?;
         let (parent_id, group) =
             api.find_group(server.parent_group.as_deref(), &pipeline.name).context(server.error_context())?;
         let defaults = PropertyDefaults::default();

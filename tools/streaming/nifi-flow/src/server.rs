@@ -21,6 +21,12 @@ pub(crate) struct ServerArgs {
     /// File with the token
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Log in as this user, instead of a token
+    #[arg(long, value_name = "NAME", requires = "password")]
+    user: Option<String>,
+    /// Password of the user: a file or a variable
+    #[arg(long, value_name = "file:PATH|env:NAME", requires = "user")]
+    password: Option<pipeline::SecretRef>,
     #[command(flatten)]
     tls: TlsArgs,
     #[command(flatten)]
@@ -45,13 +51,24 @@ impl ServerArgs {
     }
 
     pub(crate) fn connect(&self) -> cli::Result<Api> {
-        let options = http_client::Options {
-            token: self.token_file.clone().map(Token::File),
-            servers: self.url.all(),
-            ..self.tls.client_options(&self.proxy)?
+        let deadline = Instant::now() + *self.timeout;
+        let (Some(user), Some(password)) = (&self.user, &self.password) else {
+            return self.client(self.token_file.clone().map(Token::File), deadline);
         };
+        let context = format!("logging in to {}", self.url);
+        if !self.url().starts_with("https:") {
+            return Err(Error::invalid(context, "NiFi takes a password only over HTTPS"));
+        }
+        let token =
+            self.client(None, deadline)?.log_in(user, &cli::read_secret(password)?).context(context)?;
+        self.client(Some(Token::Text(token)), deadline)
+    }
+
+    fn client(&self, token: Option<Token>, deadline: Instant) -> cli::Result<Api> {
+        let options =
+            http_client::Options { token, servers: self.url.all(), ..self.tls.client_options(&self.proxy)? };
         let client = http_client::Client::new(&options).context("using the certificates")?;
-        Ok(Api::new(client, &self.url(), Instant::now() + *self.timeout))
+        Ok(Api::new(client, &self.url(), deadline))
     }
 
     /// Returns an API client and the ID of the process group with this name.

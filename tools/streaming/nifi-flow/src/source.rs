@@ -1,6 +1,8 @@
 //! Renders the processors that read, clean and publish one source.
 
-use database::{Server, TlsMode, Url};
+mod publish;
+
+use database::{Server, TlsMode, Url, jdbc};
 use nifi::component_type::{self, ComponentType};
 use nifi::{Connectable, ProcessGroup, Processor, Schedule};
 use pipeline::clean::Rule;
@@ -10,7 +12,6 @@ use crate::RenderArgs;
 use crate::clean::{LineOperation, translate_rules};
 use crate::clean_command::CleanCommand;
 use crate::connection::{self, DatabaseKind};
-use crate::jdbc;
 
 /// The IDs of the controller services that all sources share.
 pub(crate) struct Services {
@@ -115,14 +116,13 @@ pub(crate) fn add_processors(
         return Err(errors);
     }
     let txn_prefix = format!("{}.{}.", pipeline.name, source.name);
-    add_publisher(
+    let target = |topic: String| publish::Target::new(pipeline, topic, &services.kafka, &txn_prefix);
+    publish::add_publisher(
         &mut chain,
-        services,
-        &source.to,
+        &target(source.to.clone()),
         key.first().filter(|_| source.mode != Mode::Cdc),
-        &txn_prefix,
     );
-    add_reject_publisher(chain, services, &source.to, &txn_prefix);
+    publish::add_reject_publisher(chain, &target(Pipeline::reject_topic(&source.to)));
     Ok(())
 }
 
@@ -168,7 +168,7 @@ fn table_reader(
         ("Record Writer", services.record_writer.clone()),
         ("Fetch Size", ROWS_PER_FLOW_FILE.to_owned()),
         (
-            "Max Rows Per Flow File",
+            "Max Rows Per FlowFile",
             if needs_single_flow_file(source) { "0" } else { ROWS_PER_FLOW_FILE }.to_owned(),
         ),
         ("Use Avro Logical Types", "true".to_owned()),
@@ -305,6 +305,17 @@ fn route_text_properties(strategy: &str) -> Vec<(&'static str, String)> {
     ]
 }
 
+fn line_replacer(name: &str, regex: String, replacement: String) -> Processor<'_> {
+    let properties = vec![
+        ("Search Value", regex),
+        ("Replacement Value", replacement),
+        ("Maximum Buffer Size", "16 MB".to_owned()),
+        ("Replacement Strategy", "Regex Replace".to_owned()),
+        ("Evaluation Mode", "Line-by-Line".to_owned()),
+    ];
+    new_processor(&component_type::REPLACE_TEXT, name, properties)
+}
+
 fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, operation: LineOperation) {
     let route_processor = |regex: String, terminated: &'static [&'static str]| Processor {
         dynamic_properties: vec![(reason.clone(), regex)],
@@ -326,16 +337,7 @@ fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, op
             chain.push(processor, "unmatched", &[]);
         }
         LineOperation::Replace(regex, replacement) => {
-            let properties = vec![
-                ("Regular Expression", regex),
-                ("Replacement Value", replacement),
-                ("Maximum Buffer Size", "16 MB".to_owned()),
-            ];
-            chain.push(
-                new_processor(&component_type::REPLACE_TEXT, name, properties),
-                "success",
-                &["failure"],
-            );
+            chain.push(line_replacer(name, regex, replacement), "success", &["failure"]);
         }
     }
 }
@@ -389,96 +391,6 @@ fn add_record_clean(chain: &mut ProcessorChain, source: &Source, command: &Clean
     chain.rejects.push((rejected_rows, "record-clean".to_owned()));
 }
 
-fn add_publisher(
-    chain: &mut ProcessorChain,
-    services: &Services,
-    topic: &str,
-    key: Option<&String>,
-    txn_prefix: &str,
-) {
-    let mut properties = publisher_properties(services, topic, txn_prefix);
-    match key {
-        // The message key is a `FlowFile` attribute, so each keyed message needs its own `FlowFile`.
-        Some(key) => {
-            let split_processor = new_processor(
-                &component_type::SPLIT_TEXT,
-                "Split",
-                vec![("Line Split Count", "1".to_owned())],
-            );
-            chain.push(
-                Processor { auto_terminated: &["original"], ..split_processor },
-                "splits",
-                &["failure"],
-            );
-            let escaped_key: String = key
-                .chars()
-                .flat_map(|c| if matches!(c, '\'' | '\\') { vec!['\\', c] } else { vec![c] })
-                .collect();
-            let extract_key = Processor {
-                dynamic_properties: vec![("kafka.key".to_owned(), format!("$['{escaped_key}']"))],
-                ..new_processor(
-                    &component_type::EVALUATE_JSON_PATH,
-                    "Key",
-                    vec![("Destination", "flowfile-attribute".to_owned())],
-                )
-            };
-            chain.push(extract_key, "matched", &["failure", "unmatched"]);
-        }
-        None => properties.push(("Message Demarcator", "\n".to_owned())),
-    }
-    let publisher = Processor {
-        auto_terminated: &["success"],
-        ..new_processor(&component_type::PUBLISH_KAFKA, "Publish", properties)
-    };
-    chain.push(publisher, "success", &["failure"]);
-}
-
-/// Returns the properties of a Kafka publisher. A `FlowFile` that cannot be sent is rolled back to its queue,
-/// which keeps the order and loses nothing.
-fn publisher_properties(services: &Services, topic: &str, txn_prefix: &str) -> Vec<(&'static str, String)> {
-    vec![
-        ("Kafka Connection Service", services.kafka.clone()),
-        ("Topic Name", topic.to_owned()),
-        ("Failure Strategy", "Rollback".to_owned()),
-        ("Transactional ID Prefix", txn_prefix.to_owned()),
-    ]
-}
-
-/// Adds the processors that publish rejected rows to `TOPIC.reject`, with the reason in the header `error`.
-fn add_reject_publisher(chain: ProcessorChain, services: &Services, topic: &str, txn_prefix: &str) {
-    let ProcessorChain { group, failure_funnel, rejects, .. } = chain;
-    if rejects.is_empty() {
-        return;
-    }
-    let set_reason = Processor {
-        position: (COLUMN_SPACING, 3 * ROW_SPACING),
-        dynamic_properties: vec![("error".to_owned(), "${RouteText.Route}".to_owned())],
-        // This default is explicit for the same reason as in `route_text_properties`: NiFi treats null as a
-        // request to store state.
-        ..new_processor(
-            &component_type::UPDATE_ATTRIBUTE,
-            "Name the reason",
-            vec![("Store State", "Do not store state".to_owned())],
-        )
-    };
-    let set_reason = group.add_processor(set_reason);
-    for (node, relationship) in &rejects {
-        group.connect(node, &[relationship], &set_reason);
-    }
-    let mut properties = publisher_properties(services, &format!("{topic}.reject"), txn_prefix);
-    properties.push(("Message Demarcator", "\n".to_owned()));
-    properties.push(("FlowFile Attribute Header Pattern", "error".to_owned()));
-    let reject_publisher = Processor {
-        position: (COLUMN_SPACING, 4 * ROW_SPACING),
-        auto_terminated: &["success"],
-        retried_relationships: &["failure"],
-        ..new_processor(&component_type::PUBLISH_KAFKA, "Publish rejected rows", properties)
-    };
-    let reject_publisher = group.add_processor(reject_publisher);
-    group.connect(&set_reason, &["success"], &reject_publisher);
-    group.connect(&reject_publisher, &["failure"], &failure_funnel);
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -501,7 +413,11 @@ mod tests {
             LineOperation::Reject("a".to_owned()),
         );
         let services = Services { record_writer: "rows".to_owned(), kafka: "kafka".to_owned() };
-        add_reject_publisher(chain, &services, "V", "shop.");
+        let pipeline = pipeline::parse("{version: 1, name: shop, topics: {}}").unwrap();
+        publish::add_reject_publisher(
+            chain,
+            &publish::Target::new(&pipeline, "V.reject".into(), &services.kafka, "shop."),
+        );
         let flow = group.snapshot(&[]);
         let properties = |index: usize| &flow["flowContents"]["processors"][index]["properties"];
         assert_eq!(properties(0)["Routing Strategy"], "Route to each matching Property Name");

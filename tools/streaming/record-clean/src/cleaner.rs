@@ -21,7 +21,7 @@ pub(crate) struct Cleaner {
     /// For each step that hides `after.COLUMN`, a step that hides the same column in `before`, the key and
     /// the headers.
     mirror_steps: Vec<Option<MirrorStep>>,
-    now: DateTime,
+    pub(crate) now: DateTime,
     pub(crate) hidden_fields: HiddenFields,
     known_columns: KnownColumns,
     value_schema: SchemaRewriter,

@@ -69,6 +69,17 @@
 //!
 //! A row is rejected if it spells a masked field in another case, or has it inside a list or a text.
 //!
+//! # Topics
+//!
+//! With `--kafka`, it runs a step of the document's `transforms`, from one topic to another. Rows and offsets are
+//! committed in one transaction, so readers of committed messages see each row once. Its group and transactional ID are
+//! `PIPELINE.STEP`, and a second process replaces the first. After a pause longer than Kafka's
+//! `offsets.retention.minutes`, it starts over.
+//!
+//! A message keeps its partition, key and headers. With a `mask` or `hash`, it loses the key and the headers, which may
+//! repeat the value, and tombstones are filtered. Bad rows of topic V go to V.reject, unchanged, with the reason in the
+//! header `error`.
+//!
 //! # Counts
 //!
 //! The last line on standard error counts the rows: in = out + filtered + rejected. If no row was filtered or
@@ -126,6 +137,8 @@ mod runner;
 #[cfg_attr(minimal_build, path = "no_schema.rs")]
 mod schema;
 mod step;
+#[cfg(not(minimal_build))]
+mod topics;
 mod value_set;
 
 use std::path::PathBuf;
@@ -136,8 +149,8 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, MetricsArgs, Out};
 use jiff::Timestamp;
 use jiff::tz::Offset;
-use pipeline::SecretRef;
 use pipeline::clean::{Hash, Rule};
+use pipeline::{Pipeline, SecretRef};
 use ring::hmac;
 use streaming_records::SourceColumns;
 
@@ -150,10 +163,10 @@ struct Args {
     /// Input file; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-")]
     rows: Input,
-    /// Apply the rules of a source in this pipeline document
+    /// Apply the rules of a step in this pipeline document
     #[arg(long, value_name = "FILE", requires = "step")]
     pipeline: Option<Input>,
-    /// Name of the source
+    /// Name of the source or transform
     #[arg(long, value_name = "NAME", requires = "pipeline")]
     step: Option<String>,
     /// Apply this rule, such as 'trim: [name]', after those of the document; may be repeated
@@ -178,6 +191,20 @@ struct Args {
     metrics: MetricsArgs,
     #[command(flatten)]
     row_input: row_options::RowInputArgs,
+    /// Read and write the topics of the transform instead of files
+    #[arg(long, requires = "pipeline", conflicts_with_all = ["rows", "reject"])]
+    kafka: bool,
+    /// Stop at the current end of the topic
+    #[arg(long, value_name = "end", value_parser = ["end"], requires = "kafka")]
+    until: Option<String>,
+    #[command(flatten)]
+    brokers: kafka_options::BrokerArgs,
+}
+
+impl Args {
+    fn now(&self) -> jiff::civil::DateTime {
+        Offset::UTC.to_datetime(self.now.unwrap_or_else(Timestamp::now))
+    }
 }
 
 /// The value of `--max-reject`: a number of rows, or a percentage of the input.
@@ -218,28 +245,43 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let rules = load_rules(args)?;
+    let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
+    let rules = load_rules(args, document.as_ref())?;
     if rules.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
         // A jq expression may recurse deeper than the main thread's stack allows.
-        return jq::with_large_stack(|| clean_input(args, rules, out)).unavailable("starting")?;
+        return jq::with_large_stack(|| clean_input(args, document.as_ref(), rules, out))
+            .unavailable("starting")?;
     }
-    clean_input(args, rules, out)
+    clean_input(args, document.as_ref(), rules, out)
 }
 
-fn clean_input(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
-    let now = Offset::UTC.to_datetime(args.now.unwrap_or_else(Timestamp::now));
+fn clean_input(args: &Args, document: Option<&Pipeline>, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let expected_fields = pipeline::clean::expected_fields(&rules);
-    let mut cleaner = Cleaner::new(rules, now, |hash| load_hash_key(args, hash))?;
+    let mut cleaner = Cleaner::new(rules, args.now(), |hash| load_hash_key(args, hash))?;
     let columns =
         std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
     if let Some(columns) = columns.filter(|columns| !columns.columns.is_empty()) {
         cleaner.set_source_columns(&columns);
     }
-    let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
-    let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
-    let clean_result = runner.clean_all(&args.rows, &args.row_input);
-    let counts = runner.counts;
-    if runner.cleaner.has_dedupe_overflowed() {
+    let mut counts = Counts::default();
+    let clean_result = match document {
+        #[cfg(not(minimal_build))]
+        Some(document) if args.kafka => {
+            topics::run(args, document, &mut cleaner, expected_fields, &mut counts)
+        }
+        #[cfg(minimal_build)]
+        Some(_) if args.kafka => {
+            Err(fault::FailureReason::not_in_minimal_build("Kafka")).context("reading arguments")
+        }
+        _ => {
+            let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
+            let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
+            let result = runner.clean_all(&args.rows, &args.row_input);
+            (counts, cleaner) = (runner.counts, runner.cleaner);
+            result
+        }
+    };
+    if cleaner.has_dedupe_overflowed() {
         cli::warn("dedupe: more keys than `last` allows within the time: the oldest were dropped");
     }
     if counts.rows_written == counts.rows_read {
@@ -262,21 +304,20 @@ fn clean_input(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
 }
 
 /// Returns the rules of the pipeline document, then those of `--rule`, then the JSON Schema checks.
-fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
+fn load_rules(args: &Args, pipeline: Option<&Pipeline>) -> cli::Result<Vec<Rule>> {
     let mut rules = Vec::new();
     let mut schema = None;
-    if let (Some(document), Some(step)) = (&args.pipeline, &args.step) {
-        let pipeline = document.parse_document(pipeline::parse)?;
-        let source_names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
-        let source = pipeline.sources.into_iter().find(|source| source.name == *step);
-        let source = source.ok_or_else(|| {
+    if let (Some(document), Some(pipeline), Some(step)) = (&args.pipeline, pipeline, &args.step) {
+        let sources = pipeline.sources.iter().map(|step| (&*step.name, &step.clean, &step.to));
+        let steps =
+            sources.chain(pipeline.transforms.iter().map(|step| (&*step.name, &step.clean, &step.to)));
+        let (_, clean, to) = steps.clone().find(|(name, ..)| name == step).ok_or_else(|| {
             Error::invalid(format!("reading {document}"), format!("no source named {step}"))
-                .hint(format!("there are: {}", source_names.join(", ")))
+                .hint(format!("there are: {}", steps.map(|(name, ..)| name).collect::<Vec<_>>().join(", ")))
         })?;
-        rules = source.clean;
+        rules.clone_from(clean);
         // The schema of an Avro or Protobuf topic is checked when the rows are encoded.
-        let topic =
-            pipeline.topics.get(&source.to).filter(|topic| topic.format == pipeline::ValueFormat::Json);
+        let topic = pipeline.topics.get(to).filter(|topic| topic.format == pipeline::ValueFormat::Json);
         schema = topic.and_then(|topic| topic.schema.clone());
     }
     for rule_text in &args.rules {

@@ -14,7 +14,7 @@ use crate::mask_guard::has_more_than_a_key;
 use crate::row::Row;
 use crate::step::{Verdict, Violation};
 
-const MAX_LINE_BYTES: usize = 16 << 20;
+pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
 /// Limits on how much output is held back, and for how long, while a mask has not matched yet.
 const MAX_HELD_BYTES: usize = 64 << 20;

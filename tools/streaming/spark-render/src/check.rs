@@ -3,14 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use cli::{Context, Error};
-use event_windows::{Engine, EventOutcome, Input, Plan};
+use event_windows::{Engine, Input, Plan};
 use ndjson::{FieldSelector, Value};
 use pipeline::{Aggregate, Function, Windows};
-use process::{ProcessExit, RunOptions};
 use records::Difference;
 use serde::Deserialize;
 
@@ -36,56 +33,20 @@ struct JobOutputLine {
 
 /// The size limit of a row; the job has the same limit.
 const MAX_LINE_BYTES: usize = 1 << 20;
-/// The size limit of the sample file.
-const MAX_SAMPLE_BYTES: u64 = 256 << 20;
-/// The size limit of the job's output.
-const MAX_OUTPUT_BYTES: usize = 256 << 20;
 /// The count up to which stream-agg's `distinct` is exact. Above it, the result is an estimate within a few
 /// percent.
 const MAX_EXACT_DISTINCT: i128 = 256;
 
-/// Runs the job on the sample in a local Spark.
-pub(crate) fn run_spark(
-    step: &Step,
-    job: &str,
-    python: &Path,
-    sample: &Path,
-    timeout: Duration,
-) -> cli::Result<SampleResults> {
-    let dir = tempfile::tempdir().context("creating a folder")?;
-    let job_path = dir.path().join("job.py");
-    std::fs::write(&job_path, job).context(format!("writing {}", job_path.display()))?;
-    let context = format!("running the job with {}", python.display());
-    let mut command = Command::new(python);
-    command.arg(&job_path).arg("--sample").arg(sample).env("PYSPARK_PYTHON", python);
-    let run_options = RunOptions { max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
-    let output = process::run(&mut command, &run_options).context(&context)?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    match output.exit {
-        ProcessExit::Code(0) if !output.is_truncated => {}
-        ProcessExit::Code(0) => {
-            return Err(Error::invalid(context, "it prints too much: take a smaller sample"));
-        }
-        ProcessExit::TimedOut => {
-            return Err(Error::unavailable(context, format!("not finished within {timeout:?}")));
-        }
-        _ if stderr.contains("No module named 'pyspark'") => {
-            return Err(
-                Error::invalid(context, "it has no PySpark").hint("--python names a Python that has it")
-            );
-        }
-        _ => {
-            let last_line = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it failed");
-            return Err(Error::unavailable(context, last_line.trim()));
-        }
-    }
+/// Reads what the job has printed for the sample.
+pub(crate) fn spark_results(step: &Step, output: &[u8]) -> cli::Result<SampleResults> {
+    let context = "reading the job's output";
     let mut results = SampleResults::default();
-    for line in output.stdout.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
-        let record: JobOutputLine = serde_json::from_slice(line).invalid(&context)?;
+    for line in output.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
+        let record: JobOutputLine = serde_json::from_slice(line).invalid(context)?;
         match (record.kind.as_str(), record.line, record.row) {
             ("late", Some(line), _) => drop(results.late_lines.insert(line)),
             ("reject", Some(line), _) => drop(results.rejected_lines.insert(line)),
-            (_, _, Some(row)) => results.insert_row(step, &row).invalid(&context)?,
+            (_, _, Some(row)) => results.insert_row(step, &row).invalid(context)?,
             _ => return Err(Error::invalid(context, "its output is not an answer")),
         }
     }
@@ -118,13 +79,23 @@ fn to_json(value: &Value) -> String {
 }
 
 /// Runs the sample through the `event-windows` crate, which is stream-agg's engine.
-pub(crate) fn run_native(step: &Step, unit: Option<TimeUnit>, sample: &Path) -> cli::Result<SampleResults> {
+pub(crate) fn run_native(step: &Step, sample: &Path) -> cli::Result<SampleResults> {
     let context = format!("reading {}", sample.display());
-    let mut reader = RowReader::new(&step.windows, unit).invalid(&context)?;
+    if step.windows.join.is_some() {
+        return Err(Error::invalid(context, "the sample of a window has one topic, so it cannot be joined"));
+    }
+    let mut dedupe = step
+        .windows
+        .dedupe
+        .as_ref()
+        .map(|dedupe| event_windows::Deduplicator::new(dedupe.within.as_micros()));
+    let now_us = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
+    let horizon_us = i64::try_from(now_us).unwrap_or_default() + values::time::MICROS_PER_DAY;
+    let mut reader = RowReader::new(&step.windows, step.unit).invalid(&context)?;
     let mut engine = Engine::new(plan(&step.windows)).invalid(&context)?;
     let mut results = SampleResults::default();
     let mut rows = Vec::new();
-    let content = files::read(sample, MAX_SAMPLE_BYTES).context(&context)?;
+    let content = files::read(sample, crate::local_run::MAX_SAMPLE_BYTES).context(&context)?;
     for (number, line) in (1..).zip(content.split(|byte| *byte == b'\n')) {
         if line.trim_ascii().is_empty() {
             continue;
@@ -136,8 +107,16 @@ pub(crate) fn run_native(step: &Step, unit: Option<TimeUnit>, sample: &Path) -> 
         };
         let inputs: Vec<_> = values.iter().map(OwnedInput::as_input).collect();
         let emit = &mut |emit: &event_windows::Row| rows.push(format_row(step, emit));
-        if engine.push(0, time_us, key.as_bytes(), &inputs, emit) == EventOutcome::Late {
+        if engine.is_late(0, time_us) {
             results.late_lines.insert(number);
+        } else if dedupe
+            .as_mut()
+            .is_none_or(|seen| reader.dedupe_key(line).is_none_or(|key| seen.insert(key.as_bytes(), time_us)))
+        {
+            engine.add(0, time_us, key.as_bytes(), inputs.into_iter(), emit);
+        }
+        if time_us <= horizon_us {
+            engine.observe_time(0, time_us, emit);
         }
     }
     engine.finish(&mut |emit| rows.push(format_row(step, emit)));
@@ -179,6 +158,7 @@ struct RowReader {
     unit: Option<TimeUnit>,
     time_slot: usize,
     key_slots: Vec<usize>,
+    dedupe_slots: Vec<usize>,
     /// The field slot of each aggregate's input, and whether it must be a number; `None` for `count`.
     value_slots: Vec<Option<(usize, bool)>>,
 }
@@ -208,6 +188,12 @@ impl RowReader {
         let time_slot = field_selector.select(&windows.time.field)?;
         let key_slots =
             windows.by.iter().map(|path| field_selector.select(path)).collect::<Result<_, _>>()?;
+        let dedupe_slots = windows
+            .dedupe
+            .iter()
+            .flat_map(|dedupe| &dedupe.key)
+            .map(|path| field_selector.select(path))
+            .collect::<Result<_, _>>()?;
         let mut value_slot = |aggregate: &Aggregate| match aggregate {
             Aggregate::Count => Ok(None),
             Aggregate::Quantile { field, .. } | Aggregate::Field(_, field) => Ok(Some((
@@ -216,7 +202,19 @@ impl RowReader {
             ))),
         };
         let value_slots = windows.aggregates.values().map(&mut value_slot).collect::<Result<_, _>>()?;
-        Ok(Self { field_selector, unit, time_slot, key_slots, value_slots })
+        Ok(Self { field_selector, unit, time_slot, key_slots, dedupe_slots, value_slots })
+    }
+
+    /// Returns `None` if a field of the key is null.
+    fn dedupe_key(&self, line: &[u8]) -> Option<String> {
+        let mut slots = self.field_selector.empty_slots();
+        self.field_selector.extract(line, &mut slots).ok()?;
+        let texts = self.dedupe_slots.iter().map(|slot| match &slots[*slot] {
+            Value::Missing | Value::Null => None,
+            Value::Number(text) => Some(values::number::canonical(text).into_owned()),
+            value => Some(to_json(value)),
+        });
+        Some(texts.collect::<Option<Vec<_>>>()?.join("\n"))
     }
 
     /// Returns the event time, key and aggregate inputs of a line; `None` if it is not a valid row.
@@ -341,7 +339,7 @@ windows:
                     {\"ts\":\"2026-01-01T00:00:01Z\"}\nbroken\n{\"ts\":\"2026-01-01T00:01:31Z\",\"a\":\"x\"}";
         std::fs::write(file.path(), rows).unwrap();
         let step = step();
-        let actual = run_native(&step, None, file.path()).unwrap();
+        let actual = run_native(&step, file.path()).unwrap();
         let row = |minute, c, sum, d| {
             format!(
                 "{{\"window_start\":\"2026-01-01T00:0{minute}:00Z\",\"window_end\":\"2026-01-01T00:0{}:00Z\",\"c\":{c},\"d\":{d},\"n\":1,\"sum\":{sum},\"rev\":0,\"final\":true}}",

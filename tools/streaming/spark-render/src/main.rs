@@ -1,8 +1,8 @@
-//! Renders the Spark job of a window step.
+//! Renders the Spark job of a window or a SQL query.
 //!
-//! It creates a Python file for Spark Structured Streaming that gives the same results as stream-agg(1). Use
-//! it if one machine is not enough for a step; later steps notice no difference. The same document always
-//! gives the same file.
+//! It creates a Python file for Spark Structured Streaming. That of a window step gives the same results as
+//! stream-agg(1), so later steps notice no difference. That of a query runs its SQL. The same document always gives the
+//! same file.
 //!
 //! To print the job, or to write all files to a folder:
 //!
@@ -22,7 +22,7 @@
 //! $ kubectl apply -f spark/shop.w-minutes.yaml  # on Kubernetes
 //! ```
 //!
-//! # What it does
+//! # Windows
 //! The job reads the topics of the step, and writes each window once, when the watermark has passed it. Bad
 //! rows go to V.reject of topic V, with the reason in the header `error`. Late rows go to the step's topic of
 //! late rows, unchanged.
@@ -42,17 +42,32 @@
 //! - a row in a partition that is behind the others is late; stream-agg counts it
 //! - a row of a session is late only when its own gap has passed
 //!
-//! With both rules, the job keeps late rows. If a partition was silent for `idle`, its rows for closed
+//! With both rules, a row more than a day ahead of the clock is counted, but closes no other window, and the job
+//! keeps late rows. If a partition was silent for `idle`, its rows for closed
 //! windows are late; stream-agg aggregates them a second time, to the topic of late rows.
 //!
 //! # Digits
 //! Sums, averages, minima, maxima and quantiles are equal to those of stream-agg. `distinct` is exact, but in
 //! stream-agg only up to 256. The job removes blanks in lists and objects; stream-agg keeps them.
 //!
-//! # Limits
-//! Joins, deduplication, and windows that are written more than once: use stream-agg. Such steps are refused
-//! with status 2. So is a step that reads columns from a source with `mode: cdc`: the job cannot apply updates
-//! and deletes.
+//! # Limits of windows
+//! Windows that are written more than once need stream-agg; such a step is refused with status 2. So is a step that
+//! reads columns from a source with `mode: cdc`: the job cannot apply updates and deletes. Unlike stream-agg, it finds
+//! duplicates and join partners in all partitions. If another window reads its results, one task writes them, in order.
+//!
+//! # Queries
+//! Each entry of `from` is a streaming table, with a watermark if it has a `time`. Lookups are read again for each
+//! batch, about every ten seconds, so a row is joined with their state at that time. Each result is a JSON object, and
+//! its key comes from the topic's `key`.
+//!
+//! Delivery is at least once: after a crash or a lost executor, the results of one batch may be written again. Give the
+//! topic and its sinks a key.
+//!
+//! A message that does not fit `columns` goes to TOPIC.reject. So does one without a valid time, or more than a day
+//! ahead of the clock, since it would move the watermark. Late rows follow Spark's own rule: they are dropped, and only
+//! counted for kafka-lag(1). An error in an expression ends the job at that row each time; use `try_cast` and
+//! `try_divide`. Spark cannot continue a checkpoint after a change of the inputs, keys or aggregates: give the step a
+//! new name.
 //!
 //! # Checking
 //! `--check-run FILE` computes the rows of a file with Spark, on this machine, and with stream-agg. It prints
@@ -62,26 +77,45 @@
 //! spark-render --pipeline pipeline.yaml --step w-minutes --check-run sample.ndjson --python spark/bin/python
 //! ```
 //!
+//! A query runs on the file as a stream, without any server. Each line is a message of kafka-relay(1), or a plain row
+//! if the query has one topic. For the rows of a lookup, `topic` is its name; their types are inferred. Whatever Spark
+//! refuses, rejected rows and columns without any value are findings, with the document's line. The first results go to
+//! standard error.
+//!
 //! # Names
-//! Names and texts from the document never become code. The job reads secrets when it starts, from where the
-//! document says. On Kubernetes, they come from a Secret with the name of the job; its keys are the names of
-//! the variables, or `kafka` for a file. Kafka settings are those of librdkafka, and are translated for the
-//! Java client.
+//! Apart from `sql` and `columns`, no text of the document becomes code. The job reads secrets when it starts, from
+//! where the document says. Kafka settings are those of librdkafka, and are translated for the Java client.
+//!
+//! # Jars
+//! Spark downloads the Kafka connector from Maven Central at its start, and where needed hadoop-aws (700 MB), a JDBC
+//! driver and Iceberg's runtime. That runtime needs `spark.version: 4.1.3`. With `spark.offline`, it downloads nothing:
+//! fetch the jars with `--file pom`, and put them into Spark's folder `jars`.
 //!
 //! # Kubernetes
-//! You need no operator. The manifest has a Deployment, or with `--once` a Job, for the driver, which starts
-//! the executors. The checkpoint must be on storage that all pods can write to, such as s3a: or a shared file
-//! system.
+//! You need no operator. The manifest has a Deployment, or with `--once` a Job, for the driver, which starts the
+//! executors on different nodes where it can. `workloads` sets their CPU request and heap, and `pods` applies to all.
+//! The state of a query has four partitions for each executor of its first run, which limits how far it scales.
+//!
+//! A checkpoint in `file:` is on a volume with `ReadWriteMany`. For `s3a:`, put the `AWS_` variables into the Secret
+//! `PIPELINE-STEP`, with `AWS_ENDPOINT_URL` for another server than Amazon's. That Secret also has the document's
+//! variables and files; a message names the keys of the files.
 //!
 //! # Exit status
-//! 0 rendered, or the results are equal; 1 the results differ; 2 invalid document, no such step, or a step
+//! 0 rendered, or the results are equal; 1 the results differ, or the query has findings;
+//! 2 invalid document, no such step, or a step
 //! that Spark cannot run; 3 a file could not be written, or Spark failed.
 
-// `Step` validates a window step and builds the job's configuration. `render` and `kubernetes` turn it into
-// the job, the submit script and the manifest. `check` compares the job's results with those of stream-agg's
-// engine.
+// `step` and `query` build the configuration of a `Job`. `render` and `kubernetes` render its submit script and its
+// manifest. `check` and `query_check` judge a `local_run`.
+
 mod check;
+mod job;
 mod kubernetes;
+mod libraries;
+mod local_run;
+mod pods;
+mod query;
+mod query_check;
 mod render;
 mod step;
 
@@ -89,10 +123,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use cli::{Answer, Context, Input, Out};
+use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
 use records::FileRecord;
 
+use crate::job::Job;
+use crate::libraries::Library;
+use crate::pods::PodBuilder;
 use crate::render::SubmitOptions;
 use crate::step::Step;
 
@@ -103,7 +140,7 @@ struct Args {
     pipeline: Input,
     #[command(flatten)]
     platform: platform_options::PlatformArgs,
-    /// Name of the window step
+    /// Name of the window step or query
     #[arg(long, value_name = "NAME")]
     step: String,
     /// File to print
@@ -121,9 +158,9 @@ struct Args {
     /// Unit of numeric times, counted since 1970
     #[arg(long, value_name = "UNIT")]
     time_unit: Option<TimeUnit>,
-    /// Version of Spark
-    #[arg(long, value_name = "VERSION", default_value = "4.2.0", value_parser = parse_spark_version)]
-    spark: String,
+    /// Version of Spark [default: spark.version of the document, or 4.2.0]
+    #[arg(long, value_name = "VERSION", value_parser = pipeline::Spark::parse_version)]
+    spark: Option<String>,
     /// Where the job stores its checkpoint [default: below /var/lib/bareplane]
     #[arg(long, value_name = "URL")]
     checkpoint: Option<String>,
@@ -136,7 +173,7 @@ struct Args {
     /// Exit at the end of the topics
     #[arg(long)]
     once: bool,
-    /// Compute the rows of FILE with Spark and with stream-agg, and show differences
+    /// Run the step on the rows of FILE, and show differences from stream-agg, or errors of the query
     #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "json", "out"])]
     check_run: Option<PathBuf>,
     /// Python with Spark installed, for --check-run
@@ -155,6 +192,8 @@ enum FileKind {
     Submit,
     /// A Kubernetes manifest.
     Kubernetes,
+    /// A Maven project that fetches the jars.
+    Pom,
 }
 
 /// The rule that decides which rows are late.
@@ -205,12 +244,14 @@ impl TimeUnit {
     }
 }
 
-fn parse_spark_version(text: &str) -> Result<String, String> {
-    let parts: Vec<_> = text.split('.').collect();
-    let is_number =
-        |part: &&str| (1..=4).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit());
-    let is_valid = parts.len() == 3 && parts.iter().all(is_number) && parts[0] == "4";
-    if is_valid { Ok(text.to_owned()) } else { Err(format!("`{text}` is not a version such as 4.2.0")) }
+impl From<pipeline::TimeUnit> for TimeUnit {
+    fn from(unit: pipeline::TimeUnit) -> Self {
+        match unit {
+            pipeline::TimeUnit::S => Self::S,
+            pipeline::TimeUnit::Ms => Self::Ms,
+            pipeline::TimeUnit::Us => Self::Us,
+        }
+    }
 }
 
 fn main() -> ExitCode {
@@ -218,7 +259,10 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut document = args.pipeline.parse_document(pipeline::parse)?;
+    let (mut document, text) = args
+        .pipeline
+        .parse_document(|text| pipeline::parse(text).map(|document| (document, text.to_owned())))?;
+    document.spark.version = args.spark.clone().or(document.spark.version);
     if let Some(kafka) = &mut document.kafka {
         if kafka.takes_platform_login() {
             kafka.login = args.platform.kafka_login(pipeline::KafkaLogin::new)?;
@@ -226,33 +270,74 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         kafka.brokers = args.platform.kafka_brokers(&kafka.brokers)?;
     }
     for pipeline::Warning { path, message: reason, hint, steps } in document.warnings() {
-        if steps.contains(&args.step) {
+        // Whatever its `engine` says, this step finds duplicates in all partitions.
+        if steps.contains(&args.step) && !path.ends_with("dedupe.key") {
             cli::warn_with_hint(format!("{path}: {reason}"), hint);
         }
     }
-    let step =
-        Step::new(&document, &args.step, args.late, args.time_unit, &format!("reading {}", args.pipeline))?;
-    if let Some(sample) = &args.check_run {
-        let native_results = check::run_native(&step, args.time_unit, sample)?;
-        let spark_results =
-            check::run_spark(&step, &render::job(&step), &args.python, sample, *args.timeout)?;
-        let differences = check::differences(&step, &native_results, &spark_results);
-        differences.iter().try_for_each(|difference| out.emit(difference))?;
-        return Ok(Answer::from(differences.is_empty()));
+    let context = format!("reading {}", args.pipeline);
+    if let Some((index, query)) =
+        document.queries.iter().enumerate().find(|(_, query)| query.name == args.step)
+    {
+        let job = query::job(&document, query).map_err(|reason| Error::invalid(context, reason))?;
+        return match &args.check_run {
+            Some(sample) => {
+                out.emit_findings(query_check::check(args, &text, (index, query), &job.python(), sample)?)
+            }
+            None => write_files(args, &document, job, out),
+        };
     }
-    let default_checkpoint = format!("file:/var/lib/bareplane/{}", step.name);
-    let default_image = format!("apache/spark:{}-python3", args.spark);
+    let step = Step::new(&document, &args.step, args.late, args.time_unit, &context)?;
+    let job = Job::new(&document, &args.step, step.config.clone());
+    let Some(sample) = &args.check_run else { return write_files(args, &document, job, out) };
+    let native_results = check::run_native(&step, sample)?;
+    let output = local_run::run(&job.python(), &args.python, sample, *args.timeout)?;
+    let differences = check::differences(&step, &native_results, &check::spark_results(&step, &output)?);
+    differences.iter().try_for_each(|difference| out.emit(difference))?;
+    Ok(Answer::from(differences.is_empty()))
+}
+
+/// Names what the manifest needs in the cluster.
+fn name_requirements(pods @ PodBuilder { name, job, .. }: &PodBuilder) {
+    for (key, path) in &job.files {
+        cli::info(format!("the Secret {name} needs the key {key}, from {path}"));
+    }
+    if pods.checkpoint_dir().is_some() {
+        cli::info(
+            "the checkpoint needs a storage class with ReadWriteMany; without one, use --checkpoint s3a://BUCKET/PATH",
+        );
+    }
+}
+
+fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &mut Out) -> cli::Result {
+    let (default_checkpoint, default_image) =
+        (format!("file:/var/lib/bareplane/{}", job.name), document.spark.image());
+    job.libraries.extend(args.checkpoint.as_ref().filter(|url| url.starts_with("s3a:")).map(|_| Library::S3));
+    let packages: Result<Vec<_>, _> =
+        job.libraries.iter().map(|library| library.coordinates(document.spark.version())).collect();
+    let packages = packages.map_err(|reason| Error::invalid(format!("reading {}", args.pipeline), reason))?;
     let options = SubmitOptions {
-        spark_version: &args.spark,
+        packages: if document.spark.offline { &[] } else { &packages },
         checkpoint: args.checkpoint.as_deref().unwrap_or(&default_checkpoint),
         image: args.image.as_deref().unwrap_or(&default_image),
         executors: args.executors,
         should_run_once: args.once,
     };
+    let pods = PodBuilder {
+        name: kubernetes::object_name(&job.name),
+        job: &job,
+        options: &options,
+        settings: &document.pods,
+        workload: document.workloads.get(&args.step).cloned().unwrap_or_default(),
+    };
+    if args.file == FileKind::Kubernetes {
+        name_requirements(&pods);
+    }
     let render_file = |kind: FileKind| match kind {
-        FileKind::Job => ("py", "0755", render::job(&step)),
-        FileKind::Submit => ("sh", "0755", render::submit_script(&step, &options)),
-        FileKind::Kubernetes => ("yaml", "0644", kubernetes::manifest(&step, &options)),
+        FileKind::Job => ("py", "0755", job.python()),
+        FileKind::Submit => ("sh", "0755", render::submit_script(&job.name, &options)),
+        FileKind::Kubernetes => ("yaml", "0644", kubernetes::manifest(&pods)),
+        FileKind::Pom => ("xml", "0644", libraries::pom(&job.name, &packages)),
     };
     if args.out.is_none() && !args.json {
         out.write(render_file(args.file).2.as_bytes())?;
@@ -260,7 +345,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     for (extension, mode, content) in [FileKind::Job, FileKind::Submit, FileKind::Kubernetes].map(render_file)
     {
-        let file_name = format!("{}.{extension}", step.name);
+        let file_name = format!("{}.{extension}", job.name);
         let Some(dir) = &args.out else {
             let sha256 = files::sha256_hex(content.as_bytes());
             let path = format!("/etc/bareplane/spark/{file_name}");

@@ -10,13 +10,10 @@ use crate::{LateRule, TimeUnit};
 
 /// A window step that the Spark job can run.
 pub(crate) struct Step {
-    /// The job's name, `PIPELINE.STEP`.
-    pub(crate) name: String,
     /// The step as the document defines it.
     pub(crate) windows: Windows,
+    pub(crate) unit: Option<TimeUnit>,
     pub(crate) key_names: Vec<String>,
-    /// The source of the Kafka client's security settings or of its password, if there are any.
-    pub(crate) security: Option<pipeline::SecretRef>,
     /// The job's configuration, rendered as its `STEP` variable.
     pub(crate) config: Value,
 }
@@ -33,7 +30,12 @@ impl Step {
         context: &str,
     ) -> cli::Result<Self> {
         let Some(windows) = document.windows.iter().find(|windows| windows.name == step) else {
-            let step_names: Vec<_> = document.windows.iter().map(|windows| windows.name.as_str()).collect();
+            let step_names: Vec<_> = document
+                .windows
+                .iter()
+                .map(|windows| windows.name.as_str())
+                .chain(document.queries.iter().map(|query| &*query.name))
+                .collect();
             let error = Error::invalid(context, format!("no window step named {step}"));
             return Err(error.hint(format!("there are: {}", step_names.join(", "))));
         };
@@ -51,15 +53,12 @@ impl Step {
         if !errors.is_empty() {
             return Err(Error::invalid_all(context, errors));
         }
+        let unit = unit.or(windows.time.unit.map(Into::into));
         let config = job_config(document, windows, &keys, late_rule, unit, context)?;
         Ok(Self {
-            name: format!("{}.{}", document.name, windows.name),
             windows: windows.clone(),
+            unit,
             key_names: keys.into_iter().map(|(name, _)| name).collect(),
-            security: document
-                .kafka
-                .as_ref()
-                .and_then(|kafka| kafka.security.clone().or_else(|| Some(kafka.login.clone()?.password))),
             config,
         })
     }
@@ -120,11 +119,8 @@ fn job_config(
         .map(|(name, field)| Ok(json!({"name": name, "field": field, "path": path_segments(field)?})))
         .collect::<cli::Result<Vec<_>>>()?;
     let partition_count = |topic: &String| document.topics.get(topic).map_or(1, |topic| topic.partitions);
-    let topics: Vec<_> = windows
-        .from
-        .iter()
-        .map(|topic| json!({"name": topic, "partitions": partition_count(topic)}))
-        .collect();
+    let topics: Vec<_> =
+        windows.inputs().map(|topic| json!({"name": topic, "partitions": partition_count(topic)})).collect();
     let (size, every, gap) = match windows.window {
         Shape::Tumbling(size) => (Some(size), Some(size), None),
         Shape::Hop { size, every } => (Some(size), Some(every), None),
@@ -139,7 +135,6 @@ fn job_config(
         _ => None,
     };
     let to_micros = |span: pipeline::Span| span.ms.saturating_mul(1000);
-    let kafka = document.kafka.as_ref();
     let mut config = json!({
         "pipeline": document.name,
         "name": windows.name,
@@ -159,23 +154,45 @@ fn job_config(
         "keys": keys,
         "inputs": inputs,
         "aggregates": aggregates,
-        "brokers": kafka.map_or(String::new(), |kafka| kafka.brokers.join(",")),
-        "security": kafka.and_then(|kafka| kafka.security.as_ref()).map(ToString::to_string),
-        "config": kafka.map(|kafka| &kafka.config),
     });
-    if let Some(login) = kafka.and_then(|kafka| kafka.login.as_ref()) {
-        config["password"] = login.password.to_string().into();
-        for (name, value) in login.settings() {
-            if config["config"][name].is_null() {
-                config["config"][name] = value.into();
-            }
-        }
-    }
+    add_options(document, windows, &mut config).invalid(context)?;
     // `days` is added only if it is set, so that other jobs render byte for byte as before.
     if let (Some(calendar_days), Some(config)) = (calendar_days, config.as_object_mut()) {
         config.insert("days".to_owned(), calendar_days);
     }
     Ok(config)
+}
+
+/// Adds the settings that only some steps have. The others keep the fingerprint of their checkpoints.
+fn add_options(document: &Pipeline, windows: &Windows, config: &mut Value) -> Result<(), ndjson::PathError> {
+    let paths = |fields: &[String]| {
+        fields.iter().map(|field| ndjson::path_segments(field)).collect::<Result<Vec<_>, _>>()
+    };
+    if let Some(dedupe) = &windows.dedupe {
+        config["dedupe"] = json!({"paths": paths(&dedupe.key)?, "within_us": dedupe.within.as_micros()});
+    }
+    if let Some(join) = &windows.join {
+        config["join"] =
+            json!({"topic": join.topic, "paths": paths(&join.on)?, "within_us": join.within.as_micros()});
+        for list in ["keys", "inputs"] {
+            for field in config[list].as_array_mut().into_iter().flatten() {
+                if let Some(path) =
+                    pipeline::Join::field_of(&join.topic, field["field"].as_str().unwrap_or_default())
+                {
+                    (field["path"], field["joined"]) = (json!(ndjson::path_segments(path)?), json!(true));
+                }
+            }
+        }
+    }
+    let snapshots: Vec<_> = windows.inputs().filter(|topic| document.has_only_snapshots(topic)).collect();
+    if !snapshots.is_empty() {
+        config["snapshots"] = json!(snapshots);
+    }
+    if document.windows.iter().flat_map(Windows::inputs).any(|topic| document.origin_of(topic) == windows.to)
+    {
+        config["feeds_windows"] = true.into();
+    }
+    Ok(())
 }
 
 /// Returns a function's name in the job, and whether it needs numeric input.

@@ -1,15 +1,17 @@
 import argparse
+import bisect
 import hashlib
 import json
 import math
-import os
 import re
 import sys
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from typing import Optional
 
+from common import DAY_US, NAME, kafka_options, publish_offsets, start_local_session, start_session, stop_local_session
 from py4j.protocol import Py4JJavaError
-from pyspark.sql import DataFrame, SparkSession, Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
@@ -23,10 +25,10 @@ GROWTH = 1.02
 BETWEEN = "\x1e"
 NUMBERS = ("sum", "min", "max", "avg", "quantile")
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
-NAME = f'{STEP["pipeline"]}.{STEP["name"]}'
+DEDUPE, JOIN = STEP.get("dedupe"), STEP.get("join")
 # What open windows are made of.
 PLAN = [STEP[name] for name in ("time", "unit", "size_us", "every_us", "gap_us", "keys", "inputs", "aggregates")]
-PLAN += [STEP["days"]] if "days" in STEP else []
+PLAN += [STEP[name] for name in ("days", "dedupe", "join") if name in STEP]
 PLAN = hashlib.sha256(json.dumps(PLAN, sort_keys=True).encode()).hexdigest()[:16]
 
 
@@ -167,20 +169,30 @@ def bin_of(whole, part):
     return (-1, -place, 1) if value < 0 else (1, place, 1)
 
 
-def parse(value):
+def match_key(row: dict, rule: Optional[dict]) -> Optional[str]:
+    """The values by which a row is deduplicated or joined. As in SQL, null matches nothing."""
+    values = [find(row, path) for path in rule["paths"]] if rule else [None]
+    if None in values:
+        return None
+    return BETWEEN.join(one_number(value) if isinstance(value, Number) else written(value) for value in values)
+
+
+def parse(value, topic):
     """Reason, field, time, key, and what each field that is wanted holds."""
     try:
         row = read_row(value)
         time_us = time_of(find(row, STEP["time"]["path"]), STEP["time"]["field"])
+        # The fields of the other side of a join are null until the rows are paired.
+        joined = bool(JOIN) and topic == JOIN["topic"]
         keys = []
         for key in STEP["keys"]:
-            found = find(row, key["path"])
+            found = find(row, key["path"]) if key.get("joined", False) == joined else None
             if isinstance(found, (list, dict)):
                 raise Bad(key["field"], f"{kind(found)} cannot be a key")
             keys.append(one_number(found) if isinstance(found, Number) else written(found))
         values = []
         for wanted in STEP["inputs"]:
-            found = find(row, wanted["path"])
+            found = find(row, wanted["path"]) if wanted.get("joined", False) == joined else None
             if found is None:
                 values.append(None)
             elif not wanted["number"]:
@@ -189,16 +201,17 @@ def parse(value):
                 values.append(tuple(map(str, number_of(found, wanted["field"]))))
             else:
                 raise Bad(wanted["field"], f"expected a number, found {kind(found)}")
-        return (None, None, time_us, BETWEEN.join(keys), *values)
+        return (None, None, time_us, BETWEEN.join(keys), None if joined else match_key(row, DEDUPE), match_key(row, JOIN), *values)
     except Bad as bad:
         field, why = bad.args
-        return (why, field, None, None, *(None for _ in STEP["inputs"]))
+        return (why, field, None, None, None, None, *(None for _ in STEP["inputs"]))
 
 
 def parsed_type():
     pair = t.StructType([t.StructField("w", t.StringType()), t.StructField("p", t.StringType())])
     fields = [t.StructField("why", t.StringType()), t.StructField("field", t.StringType())]
     fields += [t.StructField("ts", t.LongType()), t.StructField("group", t.StringType())]
+    fields += [t.StructField("dedupe_key", t.StringType()), t.StructField("join_key", t.StringType())]
     for n, wanted in enumerate(STEP["inputs"]):
         fields.append(t.StructField(f"i{n}", pair if wanted["number"] else t.StringType()))
     return t.StructType(fields)
@@ -360,6 +373,15 @@ def with_headers(*more):
     return f.concat(had, f.array(*more).cast(HEADERS))
 
 
+def progress(now_us: int) -> Column:
+    """The time to which a row advances its partition: its own, or for a result of stream-agg, that of its header."""
+    headers = f.filter("headers", lambda header: header["key"] == "bareplane.progress")
+    bounds = f.from_json(f.try_element_at(headers, f.lit(1))["value"].cast("string"), "start_us long, end_us long")
+    by_field = {("window_start",): bounds["start_us"], ("window_end",): bounds["end_us"]}
+    time_us = f.coalesce(by_field.get(tuple(STEP["time"]["path"]), f.least(bounds["start_us"], "r.ts")), "r.ts")
+    return f.when(time_us <= now_us + DAY_US, time_us).otherwise(-FAR_US)
+
+
 def judged(good, marks):
     """Rows with the time before which all is over for them."""
     watermark = f.lit(marks["watermark"]).cast("long")
@@ -368,7 +390,9 @@ def judged(good, marks):
     known = [(place[0], place[1], latest) for *place, latest, _ in marks["partitions"]]
     known = good.sparkSession.createDataFrame(known, "topic string, partition int, latest long")
     before = Window.partitionBy("topic", "partition").orderBy("offset").rowsBetween(Window.unboundedPreceding, -1)
-    seen = f.greatest(f.max("r.ts").over(before), f.col("latest")) - STEP["bound_us"]
+    # The rows of a snapshot are in the order of their key.
+    in_order = f.when(~f.col("topic").isin(STEP.get("snapshots", [])), f.col("progress"))
+    seen = f.greatest(f.max(in_order).over(before), f.col("latest")) - STEP["bound_us"]
     rows = good.join(f.broadcast(known), ["topic", "partition"], "left")
     return rows.withColumn("over", f.coalesce(f.greatest(seen, watermark), f.lit(-FAR_US))).drop("latest")
 
@@ -403,6 +427,57 @@ def placed(rows):
     starts = f.transform(f.sequence(f.lit(0), f.lit((size - 1) // every)), lambda n: newest - n.cast("long") * every)
     starts = f.filter(starts, lambda start: (start + size > ts) & (start + size + lateness > f.col("over")))
     return rows.withColumn("windows", f.transform(starts, lambda s: f.struct(s.alias("start"), (s + size).alias("end"))))
+
+
+def first_occurrences(earlier: list[int], rows: list) -> list:
+    """Of the rows of one key, in their order, those that are not too close to one that has counted."""
+    times, kept = sorted(earlier), []
+    for row in rows:
+        index = bisect.bisect(times, row.r.ts)
+        if all(abs(row.r.ts - other) >= DEDUPE["within_us"] for other in times[max(index - 1, 0):index + 1]):
+            times.insert(index, row.r.ts)
+            kept.append(row)
+    return kept
+
+
+def deduplicated(rows: DataFrame, earlier: DataFrame) -> DataFrame:
+    both = rows.select("r.dedupe_key", f.struct("*").alias("row")).unionByName(earlier.select("r.dedupe_key", "r.ts"), allowMissingColumns=True)
+    groups = both.where("dedupe_key is not null").groupBy("dedupe_key")
+    groups = groups.agg(f.collect_list("ts").alias("times"), f.sort_array(f.collect_list("row")).alias("rows")).where("size(rows) > 0")
+    kept = groups.select(f.inline(python(first_occurrences, t.ArrayType(rows.schema))("times", "rows")))
+    return kept.unionByName(rows.where("r.dedupe_key is null"))
+
+
+def paired(rows: DataFrame, earlier: DataFrame) -> DataFrame:
+    """The pairs with at least one new row. Each has the later time and the fields of both, and is never late."""
+    both = rows.withColumn("new", f.lit(True)).unionByName(earlier.withColumn("new", f.lit(False)))
+    is_joined = f.col("topic") == JOIN["topic"]
+    right = both.where(is_joined).select(f.col("r").alias("other"), f.col("new").alias("other_new"))
+    is_near = f.abs(f.col("r.ts") - f.col("other.ts")) <= JOIN["within_us"]
+    pairs = both.where(~is_joined).join(right, f.expr("r.join_key = other.join_key and (new or other_new)") & is_near)
+    keys = [f.split("other.group" if key.get("joined") else "r.group", BETWEEN)[n] for n, key in enumerate(STEP["keys"])]
+    values = [f.coalesce(f"r.i{n}", f"other.i{n}").alias(f"i{n}") for n in range(len(STEP["inputs"]))]
+    row = f.struct(f.greatest("r.ts", "other.ts").alias("ts"), f.concat_ws(BETWEEN, *keys).alias("group"), *values)
+    return pairs.withColumns({"r": row, "over": f.lit(-FAR_US)})
+
+
+def unexpired(rows: DataFrame, marks: dict) -> DataFrame:
+    """The rows that a later one may still repeat or join."""
+    if marks["watermark"] is None:
+        return rows
+    length_us = (STEP["days"]["count"] + 1) * DAY_US if "days" in STEP else STEP["size_us"] or STEP["gap_us"]
+    within_us = max(rule["within_us"] for rule in (DEDUPE, JOIN) if rule)
+    return rows.where(f.col("r.ts") >= marks["watermark"] - STEP["lateness_us"] - within_us - (0 if JOIN else length_us))
+
+
+def count_rows(good: DataFrame, bad: DataFrame, now_us: int) -> dict[str, dict[str, int]]:
+    """The counts of a batch, by topic."""
+    rows = good.select("topic", "late", "r.ts").unionByName(bad.select("topic"), allowMissingColumns=True)
+    counts = rows.groupBy("topic").agg(f.count("*").alias("rows"), f.count_if("late").alias("late"), f.count_if(f.isnull("ts")).alias("rejected"),
+                                       f.count_if(f.col("ts") > now_us + DAY_US).alias("future")).collect()
+    if future := sum(row.future for row in counts):
+        print(f"{NAME}: rows more than a day ahead of the clock: {future}; they close no other windows", file=sys.stderr)
+    return {row.topic: row.asDict() for row in counts}
 
 
 def together(parts):
@@ -449,12 +524,12 @@ def results(closed):
     """Windows that are over, as messages."""
     row = python(result, "key string, value string")
     columns = [f.col(f"a{n}") for n in range(COUNT)]
-    told = closed.select(row("start", "end", "group", *columns).alias("row"))
+    told = closed.select(row("start", "end", "group", *columns).alias("row"), "start", "end")
     dedupe = header("dedupe", f.concat(f.lit(NAME + " "), f.col("row.key")))
     return told.select(
         f.lit("result").alias("kind"), f.lit(STEP["to"]).alias("topic"), f.col("row.key").cast("binary").alias("key"),
         f.col("row.value").cast("binary").alias("value"), f.array(dedupe).cast(HEADERS).alias("headers"),
-        f.lit(None).cast("string").alias("place"))
+        f.lit(None).cast("string").alias("place"), "start", "end")
 
 
 def aside(rows, what, topic, *more):
@@ -462,7 +537,7 @@ def aside(rows, what, topic, *more):
     place = f.concat_ws("/", "topic", "partition", "offset")
     dedupe = header("dedupe", f.concat(f.lit(NAME + " "), place))
     return rows.select(f.lit(what).alias("kind"), topic.alias("topic"), "key", "value",
-                       with_headers(*more, dedupe).alias("headers"), place.alias("place"))
+                       with_headers(*more, dedupe).alias("headers"), place.alias("place"), f.lit(0).alias("start"), f.lit(0).alias("end"))
 
 
 def over(marks, parts):
@@ -473,15 +548,23 @@ def over(marks, parts):
     return parts.where(f.col("end") + STEP["lateness_us"] <= watermark)
 
 
-def step(rows, still_open, marks):
-    """Messages to send, windows that stay open, and the marks, after a batch of messages."""
+def step(rows, still_open, marks, retained, now_us):
+    """Messages to send, windows that stay open, the marks, the rows for dedupe and join, and the counts, after a batch of messages."""
     rows = rows.where(f.col("value").isNotNull() & (f.length(f.trim(f.col("value").cast("string"))) > 0))
-    rows = rows.withColumn("r", python(parse, parsed_type())("value")).persist()
-    bad, good = rows.where("r.why is not null"), rows.where("r.why is null")
-    seen = good.groupBy("topic", "partition").agg(f.max("r.ts"), f.max("at")).collect()
-    all_placed = placed(judged(good, marks)).persist()
-    late = all_placed.where(f.size("windows") == 0)
-    new = all_placed.select("*", f.explode("windows").alias("window"))
+    rows = rows.withColumn("r", python(parse, parsed_type())("value", "topic")).persist()
+    bad, good = rows.where("r.why is not null"), rows.where("r.why is null").withColumn("progress", progress(now_us))
+    seen = good.groupBy("topic", "partition").agg(f.max("progress"), f.max("at")).collect()
+    is_late = f.col("r.ts") + STEP["lateness_us"] < f.col("over") if JOIN else f.size("windows") == 0
+    all_placed = placed(judged(good, marks)).withColumn("late", is_late).persist()
+    late, new, cached = all_placed.where("late"), all_placed.where("not late"), [rows, all_placed]
+    if DEDUPE or JOIN:
+        new = new.select("topic", "partition", "offset", "r", "over")
+        earlier = new.limit(0) if retained is None else retained
+        new = (deduplicated(new, earlier) if DEDUPE else new).persist()
+        cached.append(new)
+        retained = unexpired(new.unionByName(earlier), moved(marks, seen))
+        new = placed(paired(new, earlier) if JOIN else new)
+    new = new.select("*", f.explode("windows").alias("window"))
     new = new.select("window.start", "window.end", f.col("r.group").alias("group"),
                      *(begun(a).alias(f"a{n}") for n, a in enumerate(STEP["aggregates"])))
     parts = together(new if still_open is None else together(new).unionByName(still_open)).persist()
@@ -496,7 +579,7 @@ def step(rows, still_open, marks):
     why += [header(name, f.col(name).cast("string")) for name in ("partition", "offset")]
     told = told.unionByName(aside(bad, "reject", f.concat("topic", f.lit(".reject")), *why))
     still = parts.where(f.lit(True)) if after["watermark"] is None else parts.where(f.col("end") + STEP["lateness_us"] > after["watermark"])
-    return told, still, after, [rows, all_placed, parts]
+    return told, still, after, retained, count_rows(all_placed, bad, now_us), [*cached, parts]
 
 
 # State: what is open after each batch, beside the checkpoint. Batch N begins with what N-1 left,
@@ -531,86 +614,17 @@ class State:
             raise RuntimeError(f"{self.folder}/{number - 1} is missing: what was open before batch {number} is not known")
         return self.load(number - 1)
 
-    def keep(self, number, still_open, marks):
+    def retained_before(self, number: int) -> Optional[DataFrame]:
+        return self.spark.read.parquet(f"{self.folder}/{number - 1}/rows") if number and (DEDUPE or JOIN) else None
+
+    def keep(self, number, still_open, marks, retained=None):
+        if retained is not None:
+            retained.write.mode("overwrite").parquet(f"{self.folder}/{number}/rows")
         if still_open is not None:
             still_open.write.mode("overwrite").parquet(f"{self.folder}/{number}/open")
         text = self.spark.createDataFrame([(json.dumps(marks),)], "value string")
         text.coalesce(1).write.mode("overwrite").text(f"{self.folder}/{number}/marks")
         self.files.delete(self.path(f"{self.folder}/{number - 2}"), True)
-
-
-# Kafka: librdkafka's names, as the document has them, in those of the Java client.
-
-SAME = re.compile(r"security\.protocol|client\.id|ssl\.(?:endpoint.*|cipher.*|key\.password)|sasl\.kerberos\.service\.name|"
-                  r"(?:request|session|metadata|fetch|max|retry|reconnect|connections)\..*|compression\.type|linger\.ms|batch\.size")
-
-
-def secret(place):
-    if place is None:
-        return ""
-    how, where = place.split(":", 1)
-    if how == "env":
-        if where not in os.environ:
-            raise SystemExit(f"the variable {where} is not set")
-        return os.environ[where]
-    with open(where, encoding="utf-8") as file:
-        return file.read()
-
-
-def quoted(text):
-    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
-
-
-def kafka_options(brokers):
-    config = dict(STEP["config"])
-    for line in secret(STEP["security"]).splitlines():
-        name, found, value = line.partition("=")
-        if found and not line.lstrip().startswith("#"):
-            config[name.strip()] = value.strip()
-    if "password" in STEP:
-        config["sasl.password"] = secret(STEP["password"]).lstrip("\ufeff").rstrip("\r\n")
-    options = {"kafka.bootstrap.servers": brokers}
-    user, password = config.pop("sasl.username", None), config.pop("sasl.password", None)
-    mechanism = config.pop("sasl.mechanism", None) or config.pop("sasl.mechanisms", None)
-    if mechanism:
-        options["kafka.sasl.mechanism"] = mechanism
-    if user is not None and password is not None:
-        login = "scram.Scram" if (mechanism or "").startswith("SCRAM") else "plain.Plain"
-        options["kafka.sasl.jaas.config"] = (
-            f"org.apache.kafka.common.security.{login}LoginModule required username={quoted(user)} password={quoted(password)};")
-    if trusted := config.pop("ssl.ca.location", None):
-        # What it says, not where it is: executors have other files.
-        options |= {"kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": secret(f"file:{trusted}")}
-    chain, key = config.pop("ssl.certificate.location", None), config.pop("ssl.key.location", None)
-    if chain and key:
-        options |= {"kafka.ssl.keystore.type": "PEM", "kafka.ssl.keystore.certificate.chain": secret(f"file:{chain}"),
-                    "kafka.ssl.keystore.key": secret(f"file:{key}")}
-    if config.get("ssl.endpoint.identification.algorithm") == "none":
-        config["ssl.endpoint.identification.algorithm"] = ""
-    for name, value in config.items():
-        if SAME.fullmatch(name):
-            options[f"kafka.{name}"] = value
-        else:
-            print(f"{NAME}: {name} has no name in the Java client, and is not used", file=sys.stderr)
-    return options
-
-
-def publish_offsets(spark: SparkSession, options: dict, file: str) -> None:
-    """Copies the end offsets of a batch from Spark's log to a consumer group. The job never reads them back."""
-    java, kafka = spark._jvm.java.util, spark._jvm.org.apache.kafka
-    settings, offsets = java.Properties(), java.HashMap()
-    for name, value in options.items():
-        settings.put(name[len("kafka."):], value)
-    for topic, ends in json.loads(spark.read.text(file).collect()[-1][0]).items():
-        for partition, end in ends.items():
-            offsets.put(kafka.common.TopicPartition(topic, int(partition)), kafka.clients.consumer.OffsetAndMetadata(end))
-    admin = kafka.clients.admin.AdminClient.create(settings)
-    try:
-        admin.alterConsumerGroupOffsets(f"{NAME}.spark", offsets).all().get()
-    except Py4JJavaError as error:
-        print(f"{NAME}: the lag is not published: {error.java_exception}", file=sys.stderr)
-    finally:
-        admin.close()
 
 
 def without_sent(messages: DataFrame, options: dict, since_ms: int) -> DataFrame:
@@ -632,11 +646,21 @@ def without_sent(messages: DataFrame, options: dict, since_ms: int) -> DataFrame
     return messages.withColumn("id", identity).join(sent, ["topic", "id"], "left_anti")
 
 
+def with_progress(messages: DataFrame, still_open: DataFrame, marks: dict) -> DataFrame:
+    """Sorts the results into one task, and gives them stream-agg's header for the window step that reads them."""
+    open_us = still_open.agg(f.min("start")).first()[0] if STEP["gap_us"] and not marks["flushed"] else None
+    later = Window.orderBy(f.desc("end"), f.desc("start"))
+    bounds = f.struct(f.least(f.min("start").over(later), f.lit(open_us)).alias("start_us"), f.col("end").alias("end_us"))
+    headers = f.concat(f.array(header("bareplane.progress", f.to_json(bounds))), "headers")
+    messages = messages.withColumn("headers", f.when(f.col("kind") == "result", headers).otherwise(f.col("headers")))
+    return messages.repartition(1).sortWithinPartitions("end", "start")
+
+
 # The job.
 
 
 def stream(args):
-    spark = SparkSession.builder.appName(NAME).config("spark.sql.session.timeZone", "UTC").getOrCreate()
+    spark = start_session({})
     options = kafka_options(args.brokers)
     state = State(spark, f'{args.checkpoint.rstrip("/")}/windows')
     # Spark logs a batch's offsets before it runs, so a batch that is there already was interrupted.
@@ -644,15 +668,18 @@ def stream(args):
     logged = state.files.listStatus(state.path(offset_log)) if state.files.exists(state.path(offset_log)) else []
     started_ms = {file.getPath().getName(): file.getModificationTime() for file in logged}
 
-    def send(told):
+    def send(told, still_open, marks):
+        told = with_progress(told, still_open, marks) if STEP.get("feeds_windows") else told
         told.select("topic", "key", "value", "headers").write.format("kafka").options(**options).save()
 
     def batch(rows, number):
         still_open, marks = state.before(number)
-        told, still, after, kept = step(rows, still_open, marks)
-        send(without_sent(told, options, started_ms[str(number)]) if str(number) in started_ms else told)
-        state.keep(number, still, after)
-        publish_offsets(spark, options, f"{offset_log}/{number}")
+        # The log also has the time of the batch, which stays the same when it is repeated.
+        settings, ends = (json.loads(line[0]) for line in spark.read.text(f"{offset_log}/{number}").collect()[-2:])
+        told, still, after, retained, counts, kept = step(rows, still_open, marks, state.retained_before(number), settings["batchTimestampMs"] * 1000)
+        send(without_sent(told, options, started_ms[str(number)]) if str(number) in started_ms else told, still, after)
+        state.keep(number, still, after, retained)
+        publish_offsets(spark, options, ends, counts)
         for frame in kept:
             frame.unpersist()
 
@@ -670,7 +697,7 @@ def stream(args):
         still_open, marks = state.load(last)
         if still_open is not None:
             marks["flushed"] = True
-            send(results(over(marks, still_open)))
+            send(results(over(marks, still_open)), still_open, marks)
             state.keep(last, None, {**marks, "watermark": FAR_US})
     spark.stop()
 
@@ -678,27 +705,21 @@ def stream(args):
 def sample(args):
     """The same on the lines of a file, as one batch: what would be sent comes out as lines."""
     STEP["sample"] = True
-    builder = SparkSession.builder.master("local[2]").appName(NAME).config("spark.sql.session.timeZone", "UTC")
-    builder = builder.config("spark.ui.enabled", "false").config("spark.sql.shuffle.partitions", "2")
-    builder = builder.config("spark.driver.host", "127.0.0.1").config("spark.driver.bindAddress", "127.0.0.1")
-    spark = builder.getOrCreate()
-    spark.sparkContext.setLogLevel("ERROR")
+    spark = start_local_session({})
     topic = STEP["topics"][0]["name"]
     STEP["topics"] = [{"name": topic, "partitions": 1}]
+    STEP["snapshots"] = []
     with open(args.sample, "rb") as lines:
         rows = [(topic, 0, number, 0, None, line.rstrip(b"\r\n"), None) for number, line in enumerate(lines, 1)]
     columns = f"topic string, partition int, offset long, at long, key binary, value binary, headers {HEADERS}"
-    told, still, marks, _ = step(spark.createDataFrame(rows, columns), None, NO_MARKS)
+    now_us = (datetime.now(timezone.utc) - EPOCH) // timedelta(microseconds=1)
+    told, still, marks, *_ = step(spark.createDataFrame(rows, columns), None, NO_MARKS, None, now_us)
     marks["flushed"] = True
     for row in told.unionByName(results(over(marks, still))).orderBy("kind", "place", "value").toLocalIterator():
         line = row.place and int(row.place.rsplit("/", 1)[1])
         text = None if line else bytes(row.value).decode()
         print(json.dumps({"kind": row.kind, "line": line, "row": text}, ensure_ascii=False), flush=True)
-    # The JVM holds standard output too: whoever reads it waits for both.
-    jvm = spark.sparkContext._gateway.proc
-    spark.stop()
-    jvm.stdin.close()
-    jvm.wait(30)
+    stop_local_session(spark)
 
 
 def main():

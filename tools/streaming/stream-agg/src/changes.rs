@@ -77,17 +77,18 @@ impl ChangeReader {
     }
 }
 
-/// Returns the row of an insert, with Debezium's types decoded; `None` if the line is no change record.
+/// Returns the row of an insert, with Debezium's types decoded, and whether a snapshot has read it; `None`
+/// if the line is no change record.
 ///
 /// # Errors
 /// Fails for any other change.
-pub(crate) fn inserted_row(line: &[u8], decoder: &mut Decoder) -> Result<Option<String>, RowError> {
+pub(crate) fn inserted_row(line: &[u8], decoder: &mut Decoder) -> Result<Option<(String, bool)>, RowError> {
     let has_old_key =
         || str::from_utf8(line).is_ok_and(|line| line.contains(&format!("[\"{OLD_KEY_HEADER}\",")));
     match decoder.decode(line).map_err(RowError::InvalidChange)? {
         None => Ok(None),
         Some(Event::Row(change)) if change.op == Op::Insert && change.before.is_none() && !has_old_key() => {
-            Ok(change.after.map(Into::into))
+            Ok(change.after.map(|row| (row.into(), change.is_snapshot)))
         }
         Some(Event::Row(change)) if change.op != Op::Delete => Err(RowError::Change("an update")),
         Some(Event::Row(_) | Event::Tombstone { .. }) => Err(RowError::Change("a delete")),

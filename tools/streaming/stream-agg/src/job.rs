@@ -69,6 +69,7 @@ impl Job {
 struct JobSpec {
     windows: Windows,
     time_field: String,
+    time_unit: Option<crate::time::Unit>,
     keys: Vec<OutputField<String>>,
     aggregates: Vec<OutputField<Aggregate>>,
     watermark: Span,
@@ -106,6 +107,7 @@ impl JobSpec {
         Ok(Self {
             windows,
             time_field: time,
+            time_unit: args.time_unit,
             keys: args.keys.clone(),
             aggregates: args.aggregates.iter().flat_map(|list| list.0.clone()).collect(),
             watermark,
@@ -135,6 +137,7 @@ impl JobSpec {
         Ok(Self {
             windows: (&window_step.window).into(),
             time_field: window_step.time.field,
+            time_unit: args.time_unit.or(window_step.time.unit.map(Into::into)),
             keys: window_step
                 .by
                 .into_iter()
@@ -243,7 +246,7 @@ impl JobSpec {
         };
         let aggregate_texts: Vec<_> =
             self.aggregates.iter().map(|agg| format!("{}={}", agg.name, agg.source)).collect();
-        let unit = DisplayOption(args.time_unit.as_ref());
+        let unit = DisplayOption(self.time_unit.as_ref());
         let mut fingerprint =
             format!("{} {unit} {} {aggregate_texts:?}", self.time_field, DisplayList(&self.keys));
         if self.dedupe.is_some() || self.join.is_some() || self.has_message_input {
@@ -255,7 +258,7 @@ impl JobSpec {
             parser: RowParser {
                 field_selectors: registry.field_selectors,
                 time_fields,
-                unit: args.time_unit,
+                unit: self.time_unit,
                 key_fields,
                 inputs,
                 dedupe_key,
@@ -296,14 +299,8 @@ struct FieldRegistry {
 impl FieldRegistry {
     /// Registers a field. If W is the joined topic, `W.amount` and `/W/amount` are fields of the joined row.
     fn register(&mut self, path: &str) -> cli::Result<FieldRef> {
-        let joined_path = self.joined_topic.as_ref().and_then(|topic| match path.strip_prefix('/') {
-            Some(pointer) => {
-                pointer.strip_prefix(&**topic)?.starts_with('/').then(|| &pointer[topic.len()..])
-            }
-            None => path.strip_prefix(&**topic)?.strip_prefix('.'),
-        });
-        match joined_path.map(str::to_owned) {
-            Some(joined_path) => self.register_on_side(1, &joined_path),
+        match self.joined_topic.as_ref().and_then(|topic| pipeline::Join::field_of(topic, path)) {
+            Some(joined_path) => self.register_on_side(1, joined_path),
             None => self.register_on_side(0, path),
         }
     }

@@ -3,6 +3,8 @@
 mod assign;
 mod completion;
 mod copartition;
+mod input_order;
+mod output_progress;
 mod reader;
 mod source;
 
@@ -56,6 +58,8 @@ struct Processor<'a> {
     /// origin.
     last_origin: Option<((usize, i32), (usize, usize))>,
     mergers: BTreeMap<i32, Merger>,
+    /// The committed progress of the other members' mergers.
+    others_progress: BTreeMap<i32, streaming_records::WindowProgress>,
     /// The partitions of the `GROUP.parts` topic that have had no message since their last end-of-partition
     /// event.
     parts_at_eof: BTreeSet<i32>,
@@ -78,6 +82,9 @@ struct Processor<'a> {
 
 /// The maximum number of messages polled between two checks of the timers.
 const MAX_POLL_MESSAGES: u32 = 1000;
+
+/// The time for which a commit waits until this member's mergers have the same watermark.
+const MAX_COMMIT_DELAY: Duration = Duration::from_secs(1);
 
 /// The interval at which the topics are checked for new IDs.
 const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -144,6 +151,7 @@ pub(crate) fn run(
         tasks: Vec::new(),
         last_origin: None,
         mergers: BTreeMap::new(),
+        others_progress: BTreeMap::new(),
         parts_at_eof: BTreeSet::new(),
         is_assignment_incomplete: false,
         counts: Counts::default(),
@@ -260,8 +268,9 @@ impl Processor<'_> {
             _ = self.metrics.write(&self.committed_counts.metrics());
             self.last_identity_check_at = Instant::now();
         }
+        let delay = if self.are_mergers_apart() { MAX_COMMIT_DELAY } else { Duration::ZERO };
         let is_commit_due = self.uncommitted_messages >= self.topics.commit_rows
-            || self.last_commit_at.elapsed() >= self.topics.commit_every;
+            || self.last_commit_at.elapsed() >= self.topics.commit_every + delay;
         let has_reached_end = self.has_reached_end();
         if is_commit_due || has_reached_end {
             let blocking_partitions = if has_reached_end
@@ -272,6 +281,7 @@ impl Processor<'_> {
                 Vec::new()
             };
             self.commit(consumer)?;
+            self.read_others_progress(consumer);
             self.warn_of_blocking(&blocking_partitions);
         }
         Ok((has_reached_end && self.is_done() && self.are_others_done(consumer)?).then_some(Answer::Yes))
@@ -317,12 +327,19 @@ impl Processor<'_> {
         self.last_origin = Some((origin, (task_index, source_index)));
         let Task { stage, sources } = &mut self.tasks[task_index];
         let source = &mut sources[source_index];
+        // The marker at the end of a transaction leaves a gap.
+        if source.order.has_only_snapshots && message.offset() > source.next_offset {
+            stage.engine.observe_time(source.stage_index, source.order.end_snapshot(), &mut |_| {});
+        }
         source.next_offset = message.offset() + 1;
         source.is_at_eof = false;
         source.has_new_messages = true;
         self.uncommitted_messages += 1;
         let is_joined = self.job.parser.joined_topic.as_ref() == Some(&source.id.topic);
-        let outcome = self.reader.process(&source.id, is_joined, message, stage, source.stage_index)?;
+        let outcome = self.reader.process(source, is_joined, message, stage)?;
+        if !matches!(outcome, Err(RowError::NoRow | RowError::Change(_))) {
+            source.recent.count(matches!(outcome, Ok(Outcome::Late)), outcome.is_err());
+        }
         self.counts.read += 1;
         match outcome {
             Err(RowError::NoRow) => self.counts.skipped += 1,
@@ -409,8 +426,8 @@ impl Processor<'_> {
     fn discard_uncommitted(&mut self) {
         (self.tasks, self.mergers, self.parts_at_eof) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
         self.last_origin = None;
-        (self.counts, self.sender.row_count, self.sender.late_row_count) = (self.committed_counts, 0, 0);
-        self.sender.first_error = None;
+        self.counts = self.committed_counts;
+        self.sender.discard();
     }
 
     /// Aborts the open transaction, and checks whether a later process has taken over the transactional ID.
@@ -468,6 +485,13 @@ impl Processor<'_> {
         }
         for Task { stage, sources } in &mut self.tasks {
             for source in sources {
+                if source.is_at_eof
+                    || self.topics.until_end
+                        && self.initial_end_offsets.get(&source.id) == Some(&source.next_offset)
+                {
+                    let progress_us = source.order.reach_end(source.is_silent(self.topics.idle_timeout));
+                    stage.engine.observe_time(source.stage_index, progress_us, &mut |_| {});
+                }
                 let latest_us = stage.engine.latest_us(source.stage_index);
                 if should_flush && are_inputs_read {
                     source.is_finished = true;
@@ -487,12 +511,15 @@ impl Processor<'_> {
                 let source_metadata = SourceMetadata {
                     topic: self.identities.get(&source.id.topic).cloned().unwrap_or_default(),
                     parts_topic: self.identities.get(&self.parts_topic).cloned().unwrap_or_default(),
+                    order: source.order,
+                    recent: source.recent,
                     ..source.checkpoint_metadata(&self.fingerprint, latest_us, stage)
                 };
                 let metadata = serde_json::to_string(&source_metadata).unwrap_or_default();
                 offsets.insert(source.id.clone(), CommittedOffset { offset: source.next_offset, metadata });
             }
         }
+        self.finish_results();
         let mut delete_before = BTreeMap::new();
         for (number, merger) in &mut self.mergers {
             let partition = TopicPartition::new(&self.parts_topic, *number);

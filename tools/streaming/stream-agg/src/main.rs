@@ -133,6 +133,18 @@
 //! It runs until it is stopped. With `--until end`, it ends at the current end of the topics; add
 //! `--at-eof flush` to close all windows there.
 //!
+//! # Results and snapshots as input
+//! On topics, each result has the header `bareplane.progress`, which says how early a later window in its partition can
+//! start and end. A step that reads results advances by this header, so their order after a backlog does not matter.
+//! Only one step may write such a topic.
+//!
+//! The rows of a snapshot advance their partition when the snapshot is over. For a source with `mode: snapshot`, that
+//! is the end of its transaction, and for a capture its last row. Other snapshots of change records are over at the
+//! next insert, or after `--idle`; if their rows were in order so far, also at the end of the partition. In a file,
+//! sort them first.
+//!
+//! kafka-lag(1) fails while most of the recent rows of a step were late or rejected.
+//!
 //! # Exit status
 //! 0 done, or already complete; 1 more rows were late or rejected than `--max-late` or `--max-reject` allows,
 //! or another process has taken over the `--txn-id`; 2 invalid argument, document, row or checkpoint, or no
@@ -198,7 +210,7 @@ struct Args {
     /// Field with the time of a row
     #[arg(long, value_name = "FIELD", required_unless_present = "pipeline")]
     time: Option<String>,
-    /// Unit of numeric times, counted since 1970
+    /// Unit of numeric times, counted since 1970 [default: time.unit of the step]
     #[arg(long, value_name = "UNIT")]
     time_unit: Option<time::Unit>,
     /// Fields to group by

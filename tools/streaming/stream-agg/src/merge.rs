@@ -95,6 +95,9 @@ pub(crate) struct MergerMetadata {
     pub(crate) replay_from: i64,
     /// Whether a snapshot follows that offset.
     pub(crate) snapshot: bool,
+    /// The bounds of the results that are still to come.
+    #[serde(default)]
+    pub(crate) progress: streaming_records::WindowProgress,
 }
 
 /// Merges the partial aggregates in one partition of the `GROUP.parts` topic into result rows.

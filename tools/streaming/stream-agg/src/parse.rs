@@ -148,6 +148,8 @@ pub(crate) struct Scratch {
     values: [Vec<Value<'static>>; 2],
     timestamp_parser: TimestampParser,
     change_decoder: Decoder,
+    /// Whether the last change record was a row of a snapshot.
+    pub(crate) has_read_snapshot: bool,
     /// A copy of a single row, followed by [`ROW_PADDING`].
     padded_row: String,
 }
@@ -212,6 +214,7 @@ impl RowParser {
             values,
             timestamp_parser: TimestampParser::default(),
             change_decoder: Decoder::default(),
+            has_read_snapshot: false,
             padded_row: String::new(),
         }
     }
@@ -377,7 +380,8 @@ impl RowParser {
     ) -> Result<RowEvent, RowError> {
         let row = changes::inserted_row(line, &mut scratch.change_decoder)?;
         let mut values = values.to_vec();
-        if let (Some(changes), Some(row)) = (&self.changes, &row) {
+        if let (Some(changes), Some((row, is_snapshot))) = (&self.changes, &row) {
+            scratch.has_read_snapshot = *is_snapshot;
             changes.overlay_row(side, row, &mut values);
         }
         match side {
@@ -395,7 +399,7 @@ impl RowParser {
             if self.may_be_change(side, &values[side]) {
                 *inserted_row = changes::inserted_row(rows[side], &mut Decoder::default())?;
             }
-            if let (Some(changes), Some(row)) = (&self.changes, inserted_row) {
+            if let (Some(changes), Some((row, _))) = (&self.changes, inserted_row) {
                 changes.overlay_row(side, row, &mut values[side]);
             }
         }

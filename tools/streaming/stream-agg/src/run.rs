@@ -411,7 +411,7 @@ impl Aggregator<'_> {
         };
         let outcome = event.map(|event| {
             let partition_index = self.stage.event_partition_index(batch, event);
-            self.stage.process(partition_index, batch, event, line.bytes, &mut sink)
+            self.stage.process(partition_index, batch, event, line.bytes, event.time_us, &mut sink)
         });
         match outcome {
             Ok(Ok(Outcome::Counted)) => self.counts.aggregated += 1,

@@ -1,11 +1,13 @@
 //! Writes results, partial aggregates and rejected rows to Kafka in transactions.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use cli::{Context, Error};
 use event_windows::Row;
 use kafka::{Connection, Message, OutgoingMessage, Partitioner, Producer};
 use schema_registry_options::Encoders;
+use streaming_records::WindowProgress;
 
 use crate::job::Job;
 use crate::parse::MAX_LINE_BYTES;
@@ -25,6 +27,10 @@ pub(crate) struct Sender<'a> {
     pub(crate) first_error: Option<kafka::Error>,
     row_buffer: String,
     key_buffer: String,
+    /// The key and value of each output partition's newest result. It waits for the commit, when the progress is known.
+    held_results: BTreeMap<i32, [Vec<u8>; 2]>,
+    newest_window: WindowProgress,
+    progress_header: Vec<u8>,
     pub(crate) row_count: u64,
     pub(crate) late_row_count: u64,
 }
@@ -73,6 +79,9 @@ impl<'a> Sender<'a> {
             first_error: None,
             row_buffer: String::new(),
             key_buffer: String::new(),
+            held_results: BTreeMap::new(),
+            newest_window: WindowProgress::default(),
+            progress_header: encode_progress(WindowProgress::default()),
             row_count: 0,
             late_row_count: 0,
         })
@@ -110,6 +119,8 @@ impl<'a> Sender<'a> {
             (true, Some(topic)) => self.send(topic, None, Some(key), value),
             (true, None) => {}
             (false, _) => {
+                self.newest_window =
+                    self.newest_window.max(WindowProgress { start_us: row.start_us, end_us: row.end_us });
                 if let Err(reason) = self.send_result(key, value) {
                     let error =
                         kafka::Error::Invalid(format!("a result for topic {}: {reason}", self.topics.to));
@@ -129,12 +140,44 @@ impl<'a> Sender<'a> {
         if let Some(encoder) = &self.encoders.value {
             encoder.encode(value_json, value.to_mut())?;
         }
-        // The producer's own partitioner is that of the parts topic, which must never change.
-        let Topics { to, partitioner, .. } = self.topics;
-        let partition = (*partitioner != Partitioner::Murmur2)
-            .then(|| partitioner.partition(&key, self.output_partition_count));
-        self.send(to, partition, Some(&key), &value);
+        let partition = self.topics.partitioner.partition(&key, self.output_partition_count);
+        if let Some(earlier) = self.held_results.insert(partition, [key.into_owned(), value.into_owned()]) {
+            self.send_with_progress(partition, &earlier);
+        }
         Ok(())
+    }
+
+    fn send_with_progress(&mut self, partition: i32, [key, value]: &[Vec<u8>; 2]) {
+        let header = std::mem::take(&mut self.progress_header);
+        self.send_message(&OutgoingMessage {
+            topic: &self.topics.to,
+            // The producer's own partitioner is that of the parts topic, which must never change.
+            partition: (self.topics.partitioner != Partitioner::Murmur2).then_some(partition),
+            key: Some(key),
+            value: Some(value),
+            time_ms: None,
+            headers: &[(WindowProgress::HEADER, Some(&header))],
+        });
+        self.progress_header = header;
+    }
+
+    pub(crate) fn has_held_results(&self) -> bool {
+        !self.held_results.is_empty()
+    }
+
+    /// Sends the held results. They never advance a reader beyond the newest result, not even after a flush.
+    pub(crate) fn send_held_results(&mut self, progress: WindowProgress) {
+        self.progress_header = encode_progress(progress.min(self.newest_window));
+        for (partition, result) in std::mem::take(&mut self.held_results) {
+            self.send_with_progress(partition, &result);
+        }
+    }
+
+    /// Forgets the work of an aborted transaction.
+    pub(crate) fn discard(&mut self) {
+        (self.row_count, self.late_row_count, self.first_error) = (0, 0, None);
+        self.held_results.clear();
+        self.progress_header = encode_progress(WindowProgress::default());
     }
 
     /// Sends a copy of a message with extra headers. An oversized value is truncated.
@@ -155,6 +198,10 @@ impl<'a> Sender<'a> {
         });
         self.check()
     }
+}
+
+fn encode_progress(progress: WindowProgress) -> Vec<u8> {
+    serde_json::to_vec(&progress).unwrap_or_default()
 }
 
 /// Truncates an oversized value to 1 KiB, as in a reject file, because the reject topic may not accept the

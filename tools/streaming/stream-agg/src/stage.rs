@@ -45,7 +45,7 @@ pub(crate) enum Outcome {
 
 /// Returns the time one day from now. The margin allows for local times of eastern zones written without an
 /// offset.
-fn horizon_us() -> i64 {
+pub(crate) fn horizon_us() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_micros()).unwrap_or(i64::MAX).saturating_add(MICROS_PER_DAY)
 }
@@ -98,7 +98,8 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Processes the event parsed from `line`, which came from the partition with this index.
+    /// Processes the event parsed from `line`, which came from the partition with this index. That partition advances
+    /// to `progress_us`, which is the event's time unless the input is known to be out of order.
     #[inline]
     pub(crate) fn process(
         &mut self,
@@ -106,10 +107,15 @@ impl<'a> Stage<'a> {
         batch: &Batch,
         event: &RowEvent,
         line: &[u8],
+        progress_us: i64,
         sink: &mut impl FnMut(&Row),
     ) -> Result<Outcome, RowError> {
         let time_us = event.time_us;
-        let progress_us = if time_us > self.horizon_us { self.check_future_time(time_us) } else { time_us };
+        let progress_us = if time_us.max(progress_us) > self.horizon_us {
+            self.check_future_time(time_us, progress_us)
+        } else {
+            progress_us
+        };
         // Without dedupe or join, the engine itself detects late rows.
         if self.retains_rows() && self.is_late(partition_index, time_us) {
             return Ok(Outcome::Late);
@@ -158,17 +164,15 @@ impl<'a> Stage<'a> {
         combiner.latest_us() <= self.horizon_us && self.engine.merge_combiner(combiner)
     }
 
-    /// Returns the time by which a row later than `horizon_us` advances its partition's watermark:
-    /// `i64::MIN`, unless the row is within a day of the current clock.
+    /// Counts a row that is more than a day ahead of the clock. Returns `progress_us`, or `i64::MIN` if that is.
     #[cold]
-    fn check_future_time(&mut self, time_us: i64) -> i64 {
+    fn check_future_time(&mut self, time_us: i64, progress_us: i64) -> i64 {
         self.horizon_us = horizon_us();
-        if time_us <= self.horizon_us {
-            return time_us;
+        if time_us > self.horizon_us {
+            let (count, first_us) = self.future_rows.unwrap_or((0, time_us));
+            self.future_rows = Some((count + 1, first_us));
         }
-        let (count, first_us) = self.future_rows.unwrap_or((0, time_us));
-        self.future_rows = Some((count + 1, first_us));
-        i64::MIN
+        if progress_us > self.horizon_us { i64::MIN } else { progress_us }
     }
 
     /// Warns about the rows more than a day ahead of the clock since the last call.

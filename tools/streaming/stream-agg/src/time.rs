@@ -14,6 +14,16 @@ pub(crate) enum Unit {
     Us,
 }
 
+impl From<pipeline::TimeUnit> for Unit {
+    fn from(unit: pipeline::TimeUnit) -> Self {
+        match unit {
+            pipeline::TimeUnit::S => Self::S,
+            pipeline::TimeUnit::Ms => Self::Ms,
+            pipeline::TimeUnit::Us => Self::Us,
+        }
+    }
+}
+
 /// The exclusive upper bound of event times: 2200-01-01, in microseconds since the Unix epoch.
 const MAX_EVENT_TIME_US: i64 = 84_006 * MICROS_PER_DAY;
 

@@ -8,6 +8,7 @@ use event_windows::Engine;
 use kafka::{CommittedOffset, Consumer, TopicPartition};
 use serde::Deserialize;
 
+use super::input_order::InputOrder;
 use super::source::{Source, SourceMetadata, now_ms};
 use super::{Processor, Task};
 use crate::merge::{self, Merger, MergerMetadata};
@@ -60,7 +61,7 @@ impl Processor<'_> {
                 let metadata = self.parse_metadata(partition, stored_offset)?.unwrap_or(MergerMetadata {
                     plan: self.fingerprint.clone(),
                     replay_from: start_offset,
-                    snapshot: false,
+                    ..MergerMetadata::default()
                 });
                 let (plan, source_count) = (&self.job.plan, self.input_partitions.len());
                 let merger =
@@ -222,7 +223,15 @@ impl Processor<'_> {
             last_status: Vec::new(),
             is_finished: metadata.is_finished,
             history: VecDeque::new(),
+            order: InputOrder::default(),
+            recent: metadata.recent,
         };
+        let has_only_snapshots = self
+            .topics
+            .document
+            .as_ref()
+            .is_some_and(|document| document.has_only_snapshots(&partition.topic));
+        source.order.has_only_snapshots = has_only_snapshots;
         if stage.retains_rows() {
             advance_time(stage, metadata.replay_latest_us);
             source.history.push_back((metadata.replay_from, metadata.replay_latest_us, i64::MAX));
@@ -230,12 +239,14 @@ impl Processor<'_> {
             let reader = &mut self.reader;
             merge::replay(self.connection, partition, metadata.replay_from, next_offset, &mut |message| {
                 // Replay only to rebuild the dedupe and join state: the results were committed earlier.
-                let _ = reader.process(partition, is_joined, message, stage, partition_index)?;
+                let _ = reader.process(&mut source, is_joined, message, stage)?;
                 Ok(false)
             })?;
             stage.engine.drain_partials(&mut |_, _| {});
         }
         advance_time(stage, metadata.latest_us);
+        source.order = metadata.order;
+        source.order.has_only_snapshots = has_only_snapshots;
         sources.push(source);
         Ok(())
     }

@@ -5,6 +5,7 @@ use kafka::{Message, TopicPartition};
 use schema_registry_options::{DecodeError, Decoder, NEEDS_REGISTRY, is_framed};
 
 use super::copartition::CopartitionCheck;
+use super::source::Source;
 use crate::changes::OLD_KEY_HEADER;
 use crate::job::Job;
 use crate::parse::{Batch, MAX_LINE_BYTES, RowError, Scratch};
@@ -36,19 +37,17 @@ impl<'a> MessageReader<'a> {
         }
     }
 
-    /// Processes a message of `source`, whose index in the stage is `partition_index`. The inner error concerns
-    /// only this message.
+    /// Processes a message of an input partition. The inner error concerns only this message.
     ///
     /// # Errors
     /// Fails if the topics of a join are partitioned differently, or if the schema registry cannot be asked.
     #[inline]
     pub(super) fn process(
         &mut self,
-        source: &TopicPartition,
+        Source { id: source, stage_index, order, .. }: &mut Source,
         is_joined: bool,
         message: &Message,
         stage: &mut Stage,
-        partition_index: usize,
     ) -> cli::Result<Result<Outcome, RowError>> {
         if self.job.skips_changes && self.job.parser.changes.is_some() {
             if message.value().is_none() {
@@ -70,6 +69,7 @@ impl<'a> MessageReader<'a> {
             return Ok(Err(RowError::TooLong));
         }
         self.batch.clear();
+        self.scratch.has_read_snapshot = false;
         let parse_result = if is_joined {
             self.job.parser.parse_joined_row(row, &mut self.scratch, &mut self.batch)
         } else {
@@ -87,6 +87,7 @@ impl<'a> MessageReader<'a> {
                 check.observe_row(source, event.side, join_key, event.time_us)?;
             }
         }
-        Ok(stage.process(partition_index, &self.batch, &event, row, &mut |_| {}))
+        let progress_us = order.observe(self.job, message, event.time_us, self.scratch.has_read_snapshot);
+        Ok(stage.process(*stage_index, &self.batch, &event, row, progress_us, &mut |_| {}))
     }
 }

@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kafka::{TopicIdentity, TopicPartition};
 use serde::{Deserialize, Serialize};
+use streaming_records::RecentRows;
 
+use super::input_order::InputOrder;
 use crate::merge::PartsMessage;
 use crate::stage::Stage;
 
@@ -35,6 +37,10 @@ pub(super) struct SourceMetadata {
     /// The `GROUP.parts` topic that has the open windows of the rows before the offset.
     #[serde(default)]
     pub(super) parts_topic: TopicIdentity,
+    #[serde(default)]
+    pub(super) order: InputOrder,
+    #[serde(default)]
+    pub(super) recent: RecentRows,
 }
 
 /// An input partition that is assigned to this member.
@@ -55,6 +61,8 @@ pub(super) struct Source {
     /// The status messages last sent to the mergers.
     pub(super) last_status: Vec<PartsMessage<'static>>,
     pub(super) is_finished: bool,
+    pub(super) order: InputOrder,
+    pub(super) recent: RecentRows,
     /// One entry for each commit: its offset, the latest event time before it, and the latest event time
     /// before the next commit.
     pub(super) history: VecDeque<(i64, Option<i64>, i64)>,
@@ -111,7 +119,7 @@ impl Source {
         }
         // Drop the leading segments whose newest row has expired from the dedupe and join state.
         if let Some(last_commit) = self.history.back_mut() {
-            last_commit.2 = latest_us.unwrap_or(i64::MIN);
+            last_commit.2 = latest_us.max(self.order.newest_us).unwrap_or(i64::MIN);
         }
         self.history.push_back((self.next_offset, latest_us, i64::MAX));
         let expired_before_us = stage.expired_before_us();
@@ -154,6 +162,8 @@ mod tests {
             last_status: Vec::new(),
             is_finished: false,
             history: VecDeque::new(),
+            order: InputOrder::default(),
+            recent: RecentRows::default(),
         }
     }
 

@@ -2,15 +2,23 @@
 
 use std::path::Path;
 
-use database::{ChannelBinding, Keepalive, Server, TargetSession, TlsMode};
-use http_client::percent_encode;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::{ChannelBinding, Keepalive, Server, TargetSession, TlsMode};
+
+const PATH_ESCAPES: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+const QUERY_ESCAPES: &AsciiSet = &PATH_ESCAPES.remove(b':');
 
 /// The parameters of a URL, before they are encoded.
 type Query = Vec<(&'static str, String)>;
 
-/// Returns the hosts as `HOST:PORT,…`. Fails for settings that neither driver has.
-pub(crate) fn host_list(server: &Server) -> Result<String, String> {
-    if server.hosts.iter().any(database::Host::is_socket) {
+/// Returns the hosts as `HOST:PORT,…`.
+///
+/// # Errors
+/// Fails for settings that neither driver has.
+pub fn host_list(server: &Server) -> Result<String, String> {
+    if server.hosts.iter().any(crate::Host::is_socket) {
         return Err("a JDBC driver cannot use a socket: give host and port".into());
     }
     let has_probes = server.keepalive.is_some_and(|keepalive| keepalive != Keepalive::default());
@@ -28,7 +36,7 @@ pub(crate) fn host_list(server: &Server) -> Result<String, String> {
 }
 
 /// Returns the TLS mode. The default for this machine is no TLS.
-pub(crate) fn tls_mode(server: &Server) -> TlsMode {
+pub fn tls_mode(server: &Server) -> TlsMode {
     if server.tls.is_default && server.tls.mode == TlsMode::Allow {
         TlsMode::Disable
     } else {
@@ -36,7 +44,11 @@ pub(crate) fn tls_mode(server: &Server) -> TlsMode {
     }
 }
 
-pub(crate) fn postgres_url(server: &Server) -> Result<String, String> {
+/// Returns the URL for the driver of PostgreSQL.
+///
+/// # Errors
+/// Fails for settings that the driver lacks.
+pub fn postgres_url(server: &Server) -> Result<String, String> {
     let (mode, files) = (tls_mode(server), &server.tls.files);
     let mode_name = match mode {
         TlsMode::Disable => "disable",
@@ -82,7 +94,11 @@ pub(crate) fn postgres_url(server: &Server) -> Result<String, String> {
     format_url("postgresql", server, &query)
 }
 
-pub(crate) fn mariadb_url(server: &Server) -> Result<String, String> {
+/// Returns the URL for the driver of `MariaDB`.
+///
+/// # Errors
+/// Fails for settings that the driver lacks.
+pub fn mariadb_url(server: &Server) -> Result<String, String> {
     if server.tls.files.identity.is_some() {
         return Err("the JDBC driver takes a client certificate only from a key store: remove ssl-cert, and give the connection pool in NiFi the property keyStore".into());
     }
@@ -121,8 +137,10 @@ fn path_text(path: &Path) -> String {
 }
 
 fn format_url(subprotocol: &str, server: &Server, query: &Query) -> Result<String, String> {
-    let query: Vec<_> =
-        query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value, "/:"))).collect();
-    let (hosts, database) = (host_list(server)?, percent_encode(&server.database, "/"));
+    let query: Vec<_> = query
+        .iter()
+        .map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, QUERY_ESCAPES)))
+        .collect();
+    let (hosts, database) = (host_list(server)?, utf8_percent_encode(&server.database, PATH_ESCAPES));
     Ok(format!("jdbc:{subprotocol}://{hosts}/{database}?{}", query.join("&")))
 }

@@ -1,0 +1,253 @@
+//! The steps that run a SQL query on Spark, and the settings of all Spark steps.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use units::Span;
+use yaml::Field;
+
+use crate::decode::{decode_named_entries, decode_time_unit};
+use crate::engines::Unsupported;
+use crate::model::{Engine, Lake, Pipeline, Sink, TableFormat, TimeUnit};
+use crate::validators;
+
+/// A step that runs a SQL query over topics, in Spark Structured Streaming.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Query {
+    /// The step's name: an RFC 1123 label.
+    pub name: String,
+    /// The input topics, by their table names in the query.
+    pub from: BTreeMap<String, QueryInput>,
+    /// The tables of lakes and databases, by their names in the query.
+    #[serde(default)]
+    pub lookups: BTreeMap<String, Lookup>,
+    /// One `SELECT` statement of Spark SQL.
+    pub sql: String,
+    /// The point at which results are written.
+    #[serde(default)]
+    pub emit: QueryEmit,
+    /// The output topic.
+    pub to: String,
+}
+
+/// A topic as a table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueryInput {
+    /// The topic; absent if it has the table's name.
+    #[serde(default)]
+    pub topic: String,
+    /// The columns and their Spark types, such as `id bigint, amount decimal(12,2)`.
+    pub columns: String,
+    /// The event time; null if the query needs none.
+    pub time: Option<QueryTime>,
+}
+
+/// The event time of a query's input.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueryTime {
+    /// A column of the type `timestamp`.
+    pub field: String,
+    /// How far a row may lag behind the newest one and still be on time.
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub watermark: Span,
+    /// The unit of a time that is a number; null for text.
+    pub unit: Option<TimeUnit>,
+}
+
+/// A table that a query reads again for each batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Lookup {
+    /// The name of a database; null for a lake.
+    pub database: Option<String>,
+    /// The name of a lake with Iceberg tables; null for a database.
+    pub lake: Option<String>,
+    /// The table's name there.
+    pub table: String,
+}
+
+/// The point at which a query's results are written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum QueryEmit {
+    /// Once, when a row can no longer change: Spark's append mode.
+    #[default]
+    Final,
+    /// After each batch that changes a row: Spark's update mode.
+    Update,
+}
+
+/// The settings of all steps that Spark runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Spark {
+    /// The version of Spark; null for 4.2.0.
+    pub version: Option<String>,
+    /// Whether Spark's installation or image has all jars, so that none is downloaded.
+    #[serde(default)]
+    pub offline: bool,
+}
+
+impl Spark {
+    /// Returns the version of Spark.
+    pub fn version(&self) -> &str {
+        self.version.as_deref().unwrap_or("4.2.0")
+    }
+
+    /// Returns the name of Apache's image of that version.
+    pub fn image(&self) -> String {
+        format!("apache/spark:{}-python3", self.version())
+    }
+
+    /// Validates a version.
+    ///
+    /// # Errors
+    /// Fails unless it is a release of Spark 4.
+    pub fn parse_version(text: &str) -> Result<String, String> {
+        let parts: Vec<_> = text.split('.').collect();
+        let is_number =
+            |part: &&str| (1..=4).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit());
+        let is_valid = parts.len() == 3 && parts.iter().all(is_number) && parts[0] == "4";
+        if is_valid { Ok(text.to_owned()) } else { Err(format!("`{text}` is not a version such as 4.2.0")) }
+    }
+}
+
+pub(crate) fn decode_spark(field: &Field) -> Option<Spark> {
+    let mut keys = field.mapping()?;
+    let spark = Spark {
+        version: keys.optional("version", |f| {
+            Spark::parse_version(&f.text()?).map_err(|reason| f.report(reason)).ok()
+        }),
+        offline: keys.optional_or("offline", false, Field::boolean),
+    };
+    keys.finish();
+    Some(spark)
+}
+
+pub(crate) fn decode(field: &Field) -> Query {
+    let Some(mut keys) = field.mapping() else { return Query::default() };
+    let emit_choices = [("final", QueryEmit::Final), ("update", QueryEmit::Update)];
+    let query = Query {
+        name: keys.required("name", validators::label).unwrap_or_default(),
+        from: keys.required("from", |f| decode_tables(f, decode_input)).unwrap_or_default(),
+        lookups: keys.optional_or("lookups", BTreeMap::new(), |f| decode_tables(f, |_, f| decode_lookup(f))),
+        sql: keys.required("sql", Field::text).unwrap_or_default(),
+        emit: keys.optional_or("emit", QueryEmit::default(), |f| f.one_of(&emit_choices)),
+        to: keys.required("to", validators::topic).unwrap_or_default(),
+    };
+    keys.finish();
+    query
+}
+
+fn decode_tables<T>(
+    field: &Field,
+    decode: impl Fn(&str, &Field) -> Option<T>,
+) -> Option<BTreeMap<String, T>> {
+    decode_named_entries(field, |name, f| {
+        if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+            f.report_with_hint(
+                "a table's name in a query has letters, digits and `_`",
+                "`topic` or `table` gives the real name",
+            );
+        }
+        Some((name.to_owned(), decode(name, f)?))
+    })
+}
+
+fn decode_input(name: &str, field: &Field) -> Option<QueryInput> {
+    let mut keys = field.mapping()?;
+    let input = QueryInput {
+        topic: keys.optional_or("topic", name.to_owned(), validators::topic),
+        columns: keys.required("columns", Field::text).unwrap_or_default(),
+        time: keys.optional("time", decode_time),
+    };
+    keys.finish();
+    Some(input)
+}
+
+fn decode_time(field: &Field) -> Option<QueryTime> {
+    let mut keys = field.mapping()?;
+    let time = QueryTime {
+        field: keys.required("field", validators::name).unwrap_or_default(),
+        watermark: keys.required("watermark", Field::parse).unwrap_or_default(),
+        unit: keys.optional("unit", decode_time_unit),
+    };
+    keys.finish();
+    Some(time)
+}
+
+fn decode_lookup(field: &Field) -> Option<Lookup> {
+    let mut keys = field.mapping()?;
+    let lookup = Lookup {
+        database: keys.optional("database", validators::name),
+        lake: keys.optional("lake", validators::label),
+        table: keys.required("table", validators::name).unwrap_or_default(),
+    };
+    keys.finish();
+    if lookup.database.is_some() == lookup.lake.is_some() {
+        field.report("give either database or lake");
+    }
+    Some(lookup)
+}
+
+impl Pipeline {
+    /// Whether Spark runs the step of this name.
+    pub fn is_spark_step(&self, name: &str) -> bool {
+        self.topic_steps().iter().any(|step| step.name == name && step.engine == Engine::Spark)
+    }
+
+    /// Returns the lake of a lookup, if it names one with Iceberg tables.
+    pub fn lake_of(&self, lookup: &Lookup) -> Option<&Lake> {
+        self.sinks.iter().find_map(|sink| match sink {
+            Sink::Lake(lake)
+                if lookup.lake.as_ref() == Some(&lake.name) && lake.format == TableFormat::Iceberg =>
+            {
+                Some(lake)
+            }
+            _ => None,
+        })
+    }
+
+    pub(crate) fn query_problems(&self, index: usize, query: &Query) -> Vec<Unsupported> {
+        let mut problems =
+            self.spark_topic_limits(query.from.values().map(|input| &input.topic), &query.to, "");
+        let mut report =
+            |key: &str, reason: &str| problems.push((format!("queries[{index}].{key}"), reason.to_owned()));
+        if query.from.is_empty() {
+            report("from", "a query needs at least one topic");
+        }
+        if query.emit == QueryEmit::Update
+            && self.topics.get(&query.to).is_some_and(|topic| topic.key.is_empty())
+        {
+            report(
+                "to",
+                "with emit: update, the topic needs the `key` by which a result replaces an earlier one",
+            );
+        }
+        for (name, lookup) in &query.lookups {
+            let key = format!("lookups.{name}");
+            if query.from.keys().any(|input| input.eq_ignore_ascii_case(name)) {
+                report(&key, "`from` also has a table of this name");
+            }
+            match &lookup.database {
+                Some(database) if !self.databases.contains_key(database) => {
+                    report(&key, &format!("no database `{database}`"));
+                }
+                None if self.lake_of(lookup).is_none() => {
+                    report(&key, "no lake of this name has format: iceberg");
+                }
+                _ => {}
+            }
+        }
+        problems
+    }
+}

@@ -1,0 +1,76 @@
+//! What windows, queries and transforms have in common: they read topics, and write one.
+
+use crate::model::{Engine, Join, Mode, Pipeline, Windows};
+
+/// A window, a query or a transform.
+#[derive(Clone, Debug)]
+pub struct TopicStep<'a> {
+    /// The step's path in the document.
+    pub path: String,
+    /// The step's name.
+    pub name: &'a String,
+    /// The input topics, including a joined one.
+    pub from: Vec<&'a String>,
+    /// The output topic.
+    pub to: &'a String,
+    /// The engine that runs it.
+    pub engine: Engine,
+    /// Its settings, if it is a window step.
+    pub windows: Option<&'a Windows>,
+}
+
+impl Windows {
+    /// Returns the input topics, including a joined one.
+    pub fn inputs(&self) -> impl Iterator<Item = &String> {
+        self.from.iter().chain(self.join.as_ref().map(|join| &join.topic))
+    }
+}
+
+impl Join {
+    /// Returns the path within the joined row, if `path` starts with the joined topic: `W.amount` or `/W/amount`.
+    pub fn field_of<'a>(topic: &str, path: &'a str) -> Option<&'a str> {
+        match path.strip_prefix('/') {
+            Some(pointer) => pointer.strip_prefix(topic).filter(|rest| rest.starts_with('/')),
+            None => path.strip_prefix(topic)?.strip_prefix('.'),
+        }
+    }
+}
+
+impl Pipeline {
+    /// Returns all steps between topics.
+    pub fn topic_steps(&self) -> Vec<TopicStep<'_>> {
+        let mut steps = Vec::new();
+        let mut add = |path, name, from, to, engine, windows| {
+            steps.push(TopicStep { path, name, from, to, engine, windows });
+        };
+        for (n, step) in self.transforms.iter().enumerate() {
+            add(format!("transforms[{n}]"), &step.name, vec![&step.from], &step.to, Engine::Native, None);
+        }
+        for (n, step) in self.windows.iter().enumerate() {
+            add(
+                format!("windows[{n}]"),
+                &step.name,
+                step.inputs().collect(),
+                &step.to,
+                step.engine,
+                Some(step),
+            );
+        }
+        for (n, step) in self.queries.iter().enumerate() {
+            let from = step.from.values().map(|input| &input.topic).collect();
+            add(format!("queries[{n}]"), &step.name, from, &step.to, Engine::Spark, None);
+        }
+        steps
+    }
+
+    /// Whether all rows of a topic come from sources with `mode: snapshot`, and so in the order of their key.
+    pub fn has_only_snapshots(&self, topic: &str) -> bool {
+        let mut writers = self.sources.iter().filter(|source| source.to == self.origin_of(topic)).peekable();
+        writers.peek().is_some() && writers.all(|source| source.mode == Mode::Snapshot)
+    }
+
+    /// Returns the topic whose order of rows this one has: itself, or the input of the transforms that lead to it.
+    pub fn origin_of<'a>(&'a self, topic: &'a str) -> &'a str {
+        self.transforms.iter().find(|step| step.to == topic).map_or(topic, |step| self.origin_of(&step.from))
+    }
+}
