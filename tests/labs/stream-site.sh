@@ -49,3 +49,20 @@ lake_is_complete() {
     select h window_start, h + '1 hour' window_end, count(*) n, 0 rev, true final from orders, date_trunc('hour', updated_at, 'UTC') h
     group by h order by h desc offset 1"
 }
+
+# Restarts Kafka with TLS and SCRAM on port 9093, for the user spark. The hosts can no longer use the plain listener.
+require_kafka_login() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=broker -addext "subjectAltName=IP:$SITE_ADDRESS" \
+    -keyout broker.pem -out broker.crt 2>/dev/null && cat broker.crt >>broker.pem
+  kafka_tool ConfigCommand --alter --entity-type users --entity-name spark --add-config "SCRAM-SHA-512=[password=$SHOP_PASSWORD]" >/dev/null
+  kafka_kill "$WORK/kafka" 1
+  sed -i "s|^listeners=.*|&,SASL_SSL://$SITE_ADDRESS:9093|; s|^listener.security.*|&,SASL_SSL:SASL_SSL|" kafka/1.properties
+  cat >>kafka/1.properties <<END
+advertised.listeners=PLAINTEXT://$KAFKA,SASL_SSL://$SITE_ADDRESS:9093
+ssl.keystore.type=PEM
+ssl.keystore.location=$WORK/broker.pem
+sasl.enabled.mechanisms=SCRAM-SHA-512
+listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+END
+  kafka_start "$WORK/kafka" 1 && wait_for 120 kafka_ready
+}

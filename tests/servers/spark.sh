@@ -59,3 +59,24 @@ exec "$(dirname "$SPARK")/spark-submit" --master 'local[2]' --jars "$SPARK_JARS"
 END
   chmod +x "$1"
 }
+
+# run_spark_jobs FILE…: runs rendered jobs to the end of their topics, in one JVM, since its start takes most of the time.
+run_spark_jobs() {
+  spark_submit "$WORK/submit"
+  cat >"$WORK/jobs.py" <<'END'
+import os, runpy, sys
+for path in sys.argv[1:]:
+    sys.argv = [path, "--once", "--checkpoint", f"file:{os.path.abspath(path)}.checkpoint"]
+    runpy.run_path(path, run_name="__main__")
+END
+  "$WORK/submit" --conf spark.log.level=ERROR "$WORK/jobs.py" "$@"
+}
+
+# need_spark_jars NAME: fetches what spark-render names for `jdbc`, for `s3`, or for the Spark of `iceberg`.
+need_spark_jars() {
+  local -A packages=([jdbc]="org.postgresql:postgresql:42.7.5 org.mariadb.jdbc:mariadb-java-client:3.5.3" [s3]=org.apache.hadoop:hadoop-aws:3.5.0
+    [iceberg]=org.apache.spark:spark-sql-kafka-0-10_2.13:4.1.4)
+  # shellcheck disable=SC2086 # one word per package
+  maven_jars "$ORACLES_CACHE/spark-$1" ${packages[$1]}
+}
+jars_in() { find "$@" -name '*.jar' | paste -sd,; }

@@ -3,7 +3,7 @@
 # kafka-relay`. That holds with NiFi's own processors and with record-clean embedded. A broker outage loses nothing, and
 # changes are planned, applied once and undone.
 # Weight: 1.25
-# Needs: need_databases, need_kafka, need_nifi
+# Needs: need_databases, need_kafka, need_nifi, need haproxy=haproxy
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka databases nifi
 need_databases || skip "a database is missing"
@@ -18,7 +18,7 @@ startup_pid=$!
 postgres_up "$WORK/pg"
 mariadb_up "$WORK/maria"
 kafka_up "$WORK/kafka"
-for name in V V.reject W W.reject X Y ours.V ours.W; do kafka_topic "$name" 2; done
+for name in V V.reject W W.reject X X.reject Y ours.V ours.W; do kafka_topic "$name" 2; done
 postgres_do "$WORK/pg" <<'END'
 CREATE TABLE orders(id bigint PRIMARY KEY, customer text, amount numeric(12,2), price numeric, country text, card text, paid boolean, ts timestamptz);
 INSERT INTO orders SELECT n, CASE n % 7 WHEN 0 THEN NULL WHEN 1 THEN '' ELSE ' "Ada", \' || n || E'\t{ü}' END, n + 0.5, n / 3.0,
@@ -27,6 +27,7 @@ INSERT INTO orders SELECT n, CASE n % 7 WHEN 0 THEN NULL WHEN 1 THEN '' ELSE ' "
 INSERT INTO orders VALUES (9007199254740993, 'max', 9999999999.99, 0.10000000000000000000000001, 'DE', NULL, NULL, '1999-12-31T23:59:59Z');
 CREATE TABLE "Odd"("Größe" int PRIMARY KEY, note text);
 INSERT INTO "Odd" VALUES (1, '${now()} #{A.password} ''; DROP TABLE orders; --');
+INSERT INTO "Odd" VALUES (0, 'x' || repeat('ü', 600000));
 CREATE TABLE lists(id int PRIMARY KEY, tags text[]);
 INSERT INTO lists VALUES (1, '{a}');
 GRANT SELECT ON ALL TABLES IN SCHEMA public TO app;
@@ -90,6 +91,31 @@ proved "NiFi's processors make the same rows, byte for byte and key for key, and
 # shellcheck disable=SC2016 # NiFi expressions, not shell variables
 rows X | grep -qxF ' {"Größe":1,"note":"${now()} #{A.password} '"'; DROP TABLE orders; --\"}" || fail "a value became code: $(rows X)"
 proved "names keep their case, and no value is evaluated as code"
+[ "$(kcat -b "$KAFKA" -C -t X.reject -e -q -f '%h %S')" = 'error=too_large 1024' ] || fail "the rejected rows are: $(rows X.reject | wc)"
+proved "a row that is too large for Kafka blocks no others"
+
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=nifi -addext subjectAltName=IP:127.0.0.1 \
+  -addext basicConstraints=CA:FALSE -keyout front.pem -out front.crt 2>/dev/null && cat front.crt >>front.pem
+# NiFi's login providers are in no registry. This proxy issues the token, with NiFi's statuses.
+front=127.0.0.1:$(free_port)
+cat >front.cfg <<END
+listen front
+  mode http
+  bind $front ssl crt front.pem
+  option http-buffer-request
+  acl is_login path /nifi-api/access/token
+  http-request return status 201 content-type text/plain string a.b.c if is_login METH_POST { req.body_param(username) -m str ops } { req.body_param(password),url_dec(1) -m str "p&+ =" }
+  http-request return status 400 content-type text/plain string "The supplied username and password are not valid." if is_login
+  http-request return status 401 unless { req.hdr(authorization) -m str "Bearer a.b.c" }
+  http-request del-header authorization
+  server nifi ${NIFI#*//}
+END
+job haproxy -q -n 100 -f front.cfg && within 30 is_listening "${front#*:}"
+run_with() { PASSWORD=$1 nifi-flow run native --url "https://$front" --ca-file front.crt --user ops --password env:PASSWORD; }
+expect 2 run_with wrong
+expect 0 run_with 'p&+ ='
+end_job "$JOB"
+proved "a run logs in with a password"
 
 sed 's/^name: .*/name: lists/; s/table: Odd, mode: incremental, cursor: .Größe./table: lists/; /name: orders/,/clean:/d; /name: maria/d' native.yaml >lists.yaml
 nifi-flow apply --pipeline lists.yaml "${connection[@]}" "${drivers[@]}" --keep "$WORK/keep" >"$OUT" 2>"$ERR" || fail "apply lists"
