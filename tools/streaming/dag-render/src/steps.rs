@@ -397,7 +397,7 @@ impl Planner<'_> {
     }
 }
 
-/// Whether a lake has Iceberg snapshots that nobody has asked to expire.
+/// Whether a lake has Iceberg tables without a retention period.
 pub(crate) fn keeps_snapshots(lake: &pipeline::Lake) -> bool {
     lake.format == TableFormat::Iceberg && lake.retain.is_none()
 }

@@ -56,7 +56,7 @@ pub type Rejected = Vec<(usize, RowError)>;
 pub trait Copies {
     /// Fails if the whole store is unavailable, which ends the run.
     fn check_connection(&mut self) -> cli::Result<()>;
-    /// Reads a copy's state; `None` if the copy is missing or was replaced. Fails if the table is somebody else's.
+    /// Reads a copy's state; `None` if the copy is missing or was replaced. Fails if another writer owns the table.
     fn state(&mut self, topic: &str) -> cli::Result<Option<CopyState>>;
     /// Starts to replace all rows. Other tables are written before this one is committed.
     fn begin_snapshot(&mut self, topic: &str, columns: &SourceColumns) -> cli::Result<()>;

@@ -56,7 +56,7 @@ impl Run<'_> {
         self.restore_topics()
     }
 
-    /// Creates the topics that somebody has deleted. A sink that has missed messages asks for a snapshot.
+    /// Recreates deleted topics. A sink that has missed messages requests a snapshot.
     fn restore_topics(&mut self) -> cli::Result<()> {
         let existing: BTreeSet<_> = self
             .stream
