@@ -1,0 +1,282 @@
+//! The steps that store rows.
+
+use serde::Serialize;
+use units::{Size, Span};
+
+use super::{Pipeline, is_default};
+use crate::defaults;
+use crate::expressions::{Partition, SecretRef};
+
+/// A step that stores the rows of topics.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Sink {
+    /// Parquet files in a data lake.
+    Lake(Lake),
+    /// A table of an analytical database.
+    Warehouse(Warehouse),
+    /// A key-value or document store.
+    Nosql(Nosql),
+}
+
+/// A sink that writes Parquet files into partition directories, or into Iceberg tables.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Lake {
+    /// The step's name: an RFC 1123 label.
+    pub name: String,
+    /// The input topics.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub from: Vec<String>,
+    /// `s3://BUCKET/PREFIX`, `file:PATH`, or a reference to such a URL: `env:NAME`, `file:PATH`.
+    pub url: String,
+    /// The partition directories, outermost first: `topic`, `FIELD`, `NAME=FIELD`, `NAME=day(FIELD)` or
+    /// `NAME=hour(FIELD)`.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
+    pub partition: Vec<Partition>,
+    /// The limits at which a file is closed and a new one started.
+    #[serde(default)]
+    pub roll: Roll,
+    /// The table format.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub format: TableFormat,
+    /// The Iceberg catalog: `glue`, or the URL of a REST catalog. Absent for tables that are found by their
+    /// location.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catalog: Option<String>,
+    /// The namespace of the tables in the catalog; absent for `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The source of a REST catalog's bearer token: `env:NAME` or `file:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub catalog_token: Option<SecretRef>,
+    /// The source of a REST catalog's OAuth client, as `ID:SECRET`: `env:NAME` or `file:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub catalog_credential: Option<SecretRef>,
+    /// The key columns of Iceberg tables. With a key, changes are applied, and a row replaces the one with the
+    /// same key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(extend("default" = [])))]
+    pub key: Vec<String>,
+    /// The age beyond which `lake-sink --expire` removes Iceberg snapshots, or the rows of a Parquet lake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub retain: Option<Span>,
+    /// The capture whose tables are copied, instead of `from`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub capture: Option<String>,
+    /// Whether bad rows go to a file in the state directory; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reject: bool,
+    /// Whether the step continues although messages were deleted before it read them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accept_gaps: bool,
+}
+
+/// The table format of a lake.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum TableFormat {
+    /// Parquet files in Hive-style directories, with Bareplane's commit log.
+    #[default]
+    Parquet,
+    /// Apache Iceberg tables.
+    Iceberg,
+}
+
+/// The rolling policy of lake files. A file is closed when it reaches either limit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Roll {
+    /// The maximum size of a file.
+    #[serde(default = "crate::defaults::roll_size")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub size: Size,
+    /// The maximum time for which a file stays open.
+    #[serde(default = "crate::defaults::roll_age")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub age: Span,
+}
+
+impl Default for Roll {
+    fn default() -> Self {
+        Self { size: defaults::roll_size(), age: defaults::roll_age() }
+    }
+}
+
+/// A sink that loads a lake's files into a table of an analytical database.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
+#[serde(deny_unknown_fields)]
+pub struct Warehouse {
+    /// The step's name: an RFC 1123 label.
+    pub name: String,
+    /// The lake whose files are loaded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub from: String,
+    /// The lake's topic to load; may be null if the lake has only one.
+    pub topic: Option<String>,
+    /// The database: `postgres://…` as in `databases`, `redshift://[USER@]CLUSTER/DATABASE`,
+    /// `redshift-serverless://WORKGROUP/DATABASE`, or a reference to such a URL.
+    pub url: String,
+    /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub password: Option<SecretRef>,
+    /// The IAM role with which Redshift reads the lake: an ARN, or `default`. Null means the default role,
+    /// and is required for other databases.
+    pub role: Option<String>,
+    /// The target table.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub table: String,
+    /// The key columns that identify a row; required for merging.
+    #[serde(default)]
+    pub key: Vec<String>,
+    /// The column that decides which of two rows in one commit is newer, for Redshift, which does not
+    /// preserve row order. Null if no key occurs twice in a commit.
+    pub version_field: Option<String>,
+    /// The handling of rows that already exist in the table.
+    #[serde(default)]
+    pub mode: LoadMode,
+    /// The capture whose tables are copied, instead of `from`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub capture: Option<String>,
+    /// The schema of a capture's tables; absent for the user's current one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub schema: Option<String>,
+    /// Whether bad rows go to a file in the state directory; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reject: bool,
+    /// What `mode: append` does if the table was emptied; absent to refuse.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_empty: Option<OnEmpty>,
+}
+
+/// The handling of rows that already exist in a warehouse table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum LoadMode {
+    /// Inserts all rows without checking for existing ones.
+    #[default]
+    Append,
+    /// Replaces existing rows that have the same key.
+    Merge,
+}
+
+/// The handling of a warehouse table that has lost the rows which were appended to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum OnEmpty {
+    /// Loads the whole lake again.
+    Refill,
+    /// Loads only the commits that are new.
+    Continue,
+}
+
+/// A sink that writes to a key-value or document store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
+#[serde(deny_unknown_fields)]
+pub struct Nosql {
+    /// The step's name: an RFC 1123 label.
+    pub name: String,
+    /// The input topics.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    pub from: Vec<String>,
+    /// The type of store.
+    pub store: NosqlKind,
+    /// The store's URL; null for the cloud provider's default endpoint.
+    pub url: Option<String>,
+    /// The table or collection.
+    pub table: String,
+    /// The field that is the partition key.
+    pub pk: String,
+    /// The field that is the sort key; null if there is none.
+    pub sk: Option<String>,
+    /// The field that decides which of two rows is newer; null to decide by their offsets.
+    pub version_field: Option<String>,
+    /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub password: Option<SecretRef>,
+    /// Whether bad rows go to a file in the state directory; otherwise they end the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reject: bool,
+}
+
+/// A type of key-value or document store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum NosqlKind {
+    /// An Amazon `DynamoDB` table.
+    #[default]
+    Dynamodb,
+    /// A `MongoDB` collection.
+    Mongo,
+    /// A Redis key-value store.
+    Redis,
+}
+
+impl Sink {
+    /// Returns the step's name.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Lake(lake) => &lake.name,
+            Self::Warehouse(warehouse) => &warehouse.name,
+            Self::Nosql(nosql) => &nosql.name,
+        }
+    }
+
+    /// Returns the sink's input topics; empty for a warehouse, which reads a lake.
+    pub fn topics(&self) -> &[String] {
+        match self {
+            Self::Lake(lake) => &lake.from,
+            Self::Nosql(nosql) => &nosql.from,
+            Self::Warehouse(_) => &[],
+        }
+    }
+}
+
+/// The error for a name that no sink of the requested kind has.
+#[derive(Debug, thiserror::Error)]
+#[error("no {kind} `{name}`; there are: {available_names}")]
+pub struct UnknownSink {
+    kind: &'static str,
+    name: String,
+    available_names: String,
+}
+
+impl Pipeline {
+    /// Finds a sink by name. `select` returns a sink's settings if it is of the requested kind.
+    ///
+    /// # Errors
+    /// Fails if there is no such sink, and lists the sinks of that kind.
+    pub fn sink<'a, T>(
+        &'a self,
+        name: &str,
+        kind: &'static str,
+        select: impl Fn(&'a Sink) -> Option<&'a T>,
+    ) -> Result<&'a T, UnknownSink> {
+        let candidates = || self.sinks.iter().filter_map(|sink| Some((sink.name(), select(sink)?)));
+        candidates().find(|(sink_name, _)| *sink_name == name).map(|(_, settings)| settings).ok_or_else(
+            || {
+                let available_names =
+                    candidates().map(|(sink_name, _)| sink_name).collect::<Vec<_>>().join(", ");
+                let available_names =
+                    if available_names.is_empty() { "none".to_owned() } else { available_names };
+                UnknownSink { kind, name: name.to_owned(), available_names }
+            },
+        )
+    }
+}
