@@ -224,10 +224,21 @@ fn write_block(page: &mut String, block: &Block) {
     };
 }
 
+/// Removes the brackets around linked code spans. Those inside a span are its text.
+fn without_links(markdown: &str) -> String {
+    let mut parts: Vec<_> = markdown.split('`').collect();
+    for span in (1..parts.len() - 1).step_by(2) {
+        if let Some(neighbours) = parts[span - 1].strip_suffix('[').zip(parts[span + 1].strip_prefix(']')) {
+            (parts[span - 1], parts[span + 1]) = neighbours;
+        }
+    }
+    parts.join("`")
+}
+
 /// Converts Markdown text to roff: code spans and links become bold, and lines break after each sentence and
 /// before column 80, as is usual in man(7) sources.
 fn markdown_to_roff(markdown: &str) -> String {
-    let unlinked_text = markdown.replace("[`", "`").replace("`]", "`");
+    let unlinked_text = without_links(markdown);
     let mut lines = vec![String::new()];
     let mut is_bold = false;
     for word in unlinked_text.split_whitespace() {
@@ -279,4 +290,15 @@ fn escape_roff(text: &str) -> String {
 /// Escapes a leading `.` or `'`, which roff would read as a request.
 fn escape_line_start(line: &str) -> String {
     if line.starts_with(['.', '\'']) { format!("\\&{line}") } else { line.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn brackets_inside_code_spans_stay() {
+        assert_eq!(
+            super::without_links("a false `[`, `[[` or [`test`]; `]]`"),
+            "a false `[`, `[[` or `test`; `]]`"
+        );
+    }
 }
