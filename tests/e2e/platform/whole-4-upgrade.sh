@@ -28,3 +28,7 @@ eventually 300 has_all_lines
 cp "$WORK/lines" "$OUT"
 assert_records 'length > 2 and all(.lines == .distinct and .lines == .span)'
 proved "Elasticsearch has $(jq -s 'map(.lines) | add' "$OUT") lines of $(wc -l <"$OUT") pods for $requests requests, each once"
+
+is_spread() { kubectl -n shop get pods -o json | jq_check '[.items[].spec.nodeName] | sort == ["w1", "w2"]'; }
+eventually 120 is_spread
+proved "the drains leave both pods on one worker, and they spread again without a command"

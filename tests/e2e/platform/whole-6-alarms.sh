@@ -10,7 +10,8 @@ platform_lab 1
 serve_watched_site
 await_calm
 expect 0 cluster-up apply --part monitoring --test-alarm platform.yaml
-has_mail "$WORK/mail" '^Problem: Test' || fail "no test message has arrived"
+has_mail "$WORK/mail" '^Problem: Test of the alarms' || fail "no test message has arrived from Zabbix"
+has_mail "$WORK/mail" '^Problem: Test.*outage of Zabbix' || fail "no test message has arrived from the control plane"
 
 assert_alarms crash_loop backup elasticsearch disk haproxy shipper silence certificate
 assert_alarms worker ingress scheduler

@@ -32,6 +32,8 @@ pub struct ObjectMeta {
     pub resource_version: String,
     /// The number of changes to the spec; 0 for kinds that do not count them.
     pub generation: u64,
+    /// The time of creation, in RFC 3339.
+    pub creation_timestamp: Option<String>,
     /// The key-value pairs that label selectors match.
     #[serde(deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
@@ -49,6 +51,11 @@ pub struct ObjectMeta {
 }
 
 impl ObjectMeta {
+    /// Returns the time of creation.
+    pub fn created_at(&self) -> Option<SystemTime> {
+        values::time::parse_system_time(self.creation_timestamp.as_deref()?)
+    }
+
     /// Returns the owner that recreates the object after its deletion, if there is one.
     pub fn controller(&self) -> Option<&OwnerReference> {
         self.owner_references.iter().find(|owner| owner.controller)
@@ -126,6 +133,9 @@ pub struct NodeStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Condition {
+    /// The time at which the status last changed, in RFC 3339.
+    #[serde(rename = "lastTransitionTime")]
+    pub changed_at: Option<String>,
     /// The condition's type, such as `Ready`.
     #[serde(rename = "type")]
     pub kind: String,
@@ -173,6 +183,12 @@ impl Node {
     /// Whether the `Ready` condition is `True`.
     pub fn is_ready(&self) -> bool {
         self.ready_condition().is_some_and(|ready| ready.status == "True")
+    }
+
+    /// Returns the time at which the node became ready; `None` if it is not.
+    pub fn ready_since(&self) -> Option<SystemTime> {
+        let ready = self.ready_condition().filter(|_| self.is_ready())?;
+        values::time::parse_system_time(ready.changed_at.as_deref()?)
     }
 
     /// Whether the kubelet has stopped reporting or never has: `Ready` is `Unknown` or missing.
@@ -225,6 +241,9 @@ pub struct PodSpec {
     /// Further conditions on the pod's node.
     #[serde(deserialize_with = "null_as_default")]
     pub affinity: Affinity,
+    /// The rules by which replicas spread. Their content is not read.
+    #[serde(deserialize_with = "null_as_default")]
+    pub topology_spread_constraints: Vec<serde::de::IgnoredAny>,
     /// The taints that the pod's node may have.
     #[serde(deserialize_with = "null_as_default")]
     pub tolerations: Vec<Toleration>,

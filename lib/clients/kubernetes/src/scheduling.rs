@@ -95,12 +95,13 @@ impl NodeAffinity {
     }
 }
 
-/// A pod's affinity. That to other pods is not read.
+/// A pod's affinity. Of its anti-affinity to other pods, only the presence is read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Affinity {
     #[serde(deserialize_with = "null_as_default")]
     node_affinity: NodeAffinity,
+    pod_anti_affinity: Option<serde::de::IgnoredAny>,
 }
 
 /// A pod's permission to run on nodes with a matching taint.
@@ -122,6 +123,11 @@ impl Toleration {
 }
 
 impl PodSpec {
+    /// Whether the scheduler is told to keep the pod away from others.
+    pub fn prefers_spreading(&self) -> bool {
+        !self.topology_spread_constraints.is_empty() || self.affinity.pod_anti_affinity.is_some()
+    }
+
     /// Whether the node selector, the node affinity and the tolerations allow this node.
     pub fn allows(&self, node: &Node) -> bool {
         let mut taints = node.spec.taints.iter().filter(|taint| taint.effect != "PreferNoSchedule");

@@ -50,7 +50,7 @@ pub(crate) fn check(client: &Client, deadline: Instant) -> Vec<Finding> {
             check_leader(lease, now)
         }),
         pods::check(&pods, &jobs, &api.list("/api/v1/nodes")),
-        objects::check_jobs(&jobs, now),
+        objects::check_jobs(&jobs, &api.list("/apis/batch/v1/cronjobs"), now),
         api.judge("/api/v1/persistentvolumes", objects::check_volume),
         api.judge("/api/v1/persistentvolumeclaims", |claim| objects::check_claim(claim, &claims_in_use)),
         api.judge("/api/v1/resourcequotas", objects::check_quota),

@@ -23,7 +23,8 @@
 //! - `bareplane-checks.timer` sends the host's problems to Zabbix every minute, with `monitor` of bareplane(1).
 //! - `bareplane-hardware.timer`, on one host, polls all BMCs every minute with monitor-bmc(1).
 //!
-//! The host needs the package `zabbix-agent`, jq, and systemd 247 or later.
+//! The host needs the package `zabbix-agent`, jq, and systemd 247 or later. With `monitoring.notify`, a control plane
+//! needs curl too.
 //!
 //! # Logging
 //! - `bareplane-logs-journal.service` ships the host's journal.
@@ -35,10 +36,11 @@
 //! The shippers run outside the cluster, so they also report why it is down. Rejected events are kept in
 //! `/var/lib/bareplane/shipper`.
 //!
-//! # Backup and renewal
+//! # The cluster's upkeep
 //! - With `cluster.backup.offsite`, `bareplane-backup.service` of a control plane ends with backup-store(1).
 //! - With `cluster.certificate_renewal`, `bareplane-renewal.timer` runs kubeadm-renew(1) on each node.
 //! - With `cluster.kubelet_certificates`, `bareplane-approver.service` runs its `approve` on each control plane.
+//! - With `cluster.failover: fast`, `bareplane-spread.timer` runs `spread` of node-roll(1) there.
 //!
 //! # Secrets
 //! The document names secrets and files on the operator's machine. There, `stage` collects them in a
@@ -59,6 +61,7 @@ mod monitoring;
 mod renewal;
 mod section;
 mod sources;
+mod spread;
 mod systemd;
 mod unit_file;
 
@@ -176,6 +179,7 @@ impl TargetArgs {
             Kind::Backup => backup::render(&setting),
             Kind::Renewal => renewal::render(&setting),
             Kind::Approver => approver::render(&setting),
+            Kind::Spread => Ok(spread::render(&setting)),
         };
         let sections = self.document.kinds().into_iter().map(render).collect::<cli::Result<Vec<_>>>()?;
         let entries = sections.iter().flat_map(Section::entries).collect();

@@ -2,10 +2,12 @@
 
 use cli::{Context, Error};
 use host_records::HostEntry;
-use platform::{Host, Platform};
+use platform::{Host, Platform, Role};
 
 use crate::section::{Section, Setting};
-use crate::sources::{BMC_CA, BMC_LIMITS, BMC_SECRET, OWN_BMC_PREFIX, PSK, URLS_CA, own_bmc_paths};
+use crate::sources::{
+    BMC_CA, BMC_LIMITS, BMC_SECRET, NOTIFY_FILES, OWN_BMC_PREFIX, PSK, URLS_CA, own_bmc_paths,
+};
 use crate::unit_file::{
     HEADER, environment, exec_start, minutely_timer, service, staggered_timer, wanted_at_boot,
 };
@@ -46,7 +48,7 @@ const PATHS: [&str; 17] = [
 const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
 
 pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
-    let mut section = Section::new(&PATHS);
+    let mut section = Section::new(&[&NOTIFY_FILES[..], &PATHS].concat());
     let Setting { platform, host, sources, root, .. } = setting;
     let installed = root.join("etc/bareplane/agents").read_dir().into_iter().flatten().flatten();
     let installed = installed.map(|entry| format!("/etc/bareplane/agents/{}", entry.file_name().display()));
@@ -69,6 +71,9 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     ]
     .map(str::to_owned);
     section.add_source(URLS_CA, sources)?;
+    for path in NOTIFY_FILES.iter().filter(|_| host.has_role(Role::ControlPlane)) {
+        section.add_source(path, sources)?;
+    }
     let monitor = [
         &setting.tool("bareplane"),
         "monitor",

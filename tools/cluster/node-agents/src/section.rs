@@ -16,11 +16,12 @@ pub(crate) enum Kind {
     Backup,
     Renewal,
     Approver,
+    Spread,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Monitoring, Self::Logging, Self::Backup, Self::Renewal, Self::Approver];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Monitoring, Self::Logging, Self::Backup, Self::Renewal, Self::Approver, Self::Spread];
 }
 
 pub(crate) struct Setting<'a> {

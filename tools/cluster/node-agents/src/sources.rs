@@ -15,6 +15,12 @@ pub(crate) const BMC_SECRET: &str = "/etc/bareplane/agents/bmc-secret";
 pub(crate) const BMC_CA: &str = "/etc/bareplane/agents/bmc-ca.crt";
 pub(crate) const BMC_LIMITS: &str = "/etc/bareplane/agents/bmc-limits.yaml";
 pub(crate) const URLS_CA: &str = "/etc/bareplane/agents/urls-ca.crt";
+/// The password of the mail server, the webhook's URL, and their CA, for the alarm about Zabbix itself.
+pub(crate) const NOTIFY_FILES: [&str; 3] = [
+    "/etc/bareplane/agents/notify-mail-secret",
+    "/etc/bareplane/agents/notify-webhook",
+    "/etc/bareplane/agents/notify-ca.crt",
+];
 pub(crate) const BACKUP_SECRET: &str = "/etc/bareplane/agents/backup-secret";
 pub(crate) const BACKUP_CA: &str = "/etc/bareplane/agents/backup-ca.crt";
 pub(crate) const BACKUP_RECIPIENTS: &str = "/etc/bareplane/agents/backup-recipients";
@@ -48,6 +54,20 @@ impl<'a> Sources<'a> {
                 URLS_CA,
                 monitoring.ca_file.as_ref().map(|path| Origin::File(path.into())),
             ));
+            if let Some(notify) = &monitoring.notify {
+                let login = platform.logins.get("mail").filter(|_| notify.mail.is_some());
+                let files = [
+                    secret(login),
+                    notify.webhook.clone().map(Origin::Secret),
+                    ca(login).or_else(|| ca(platform.logins.get("zabbix"))),
+                ];
+                origins.extend(
+                    NOTIFY_FILES
+                        .into_iter()
+                        .zip(files)
+                        .map(|(path, origin)| (Kind::Monitoring, path, origin)),
+                );
+            }
             if platform.bmc_poller().is_some() {
                 let login = platform.logins.get("bmc");
                 let limits = monitoring.limits.as_ref().map(|path| Origin::File(document_dir.join(path)));

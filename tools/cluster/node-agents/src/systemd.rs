@@ -14,7 +14,7 @@ use records::{Action, Change, Finding, Rule, Severity};
 
 use crate::section::Kind;
 use crate::sources::{PSK, SHIPPER_CA, SHIPPER_SECRET};
-use crate::{TOOL, approver, backup, logging, monitoring, renewal};
+use crate::{TOOL, approver, backup, logging, monitoring, renewal, spread};
 
 const MARKER_DIR: &str = "/run/bareplane-agents";
 const SYSTEMCTL_TIMEOUT: Duration = Duration::from_mins(2);
@@ -37,7 +37,7 @@ const fn unit(kind: Kind, name: &'static str, files: &'static [&'static str]) ->
     Unit { kind, name, files, is_packaged: false }
 }
 
-static UNITS: [Unit; 11] = [
+static UNITS: [Unit; 12] = [
     Unit {
         is_packaged: true,
         ..unit(
@@ -64,6 +64,7 @@ static UNITS: [Unit; 11] = [
     Unit { is_packaged: true, ..unit(Kind::Backup, "bareplane-backup.timer", &[backup::DROP_IN]) },
     unit(Kind::Renewal, "bareplane-renewal.timer", &[renewal::TIMER]),
     unit(Kind::Approver, "bareplane-approver.service", &[approver::SERVICE, approver::DOCUMENT]),
+    unit(Kind::Spread, "bareplane-spread.timer", &[spread::TIMER]),
 ];
 
 pub(crate) fn units_of(kinds: &[Kind]) -> impl Iterator<Item = &'static Unit> {
@@ -180,6 +181,10 @@ pub(crate) fn apply(units: &[&'static Unit], host: &str, out: &mut Out) -> Resul
     for step in &steps {
         let verb = if step.action == Action::Delete { "stop" } else { "restart" };
         let output = systemctl(&[verb, step.unit.name])?;
+        if step.action == Action::Delete {
+            // A timer whose file has gone fails at the reload, and would keep the host degraded.
+            systemctl(&["reset-failed", step.unit.name])?;
+        }
         if output.exit.success() {
             out.emit(&step.change(host))?;
         } else {

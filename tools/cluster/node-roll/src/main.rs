@@ -103,6 +103,20 @@
 //!   your machine, in the document's directory, with the host's name in `BAREPLANE_HOST`
 //! - check: with `--recheck`, fails if the host is still due (`still-due`)
 //!
+//! # Spreading
+//!
+//! Kubernetes moves no pod back to a node that returns. With `cluster.failover: fast`, a timer on each control plane
+//! runs `spread` every minute, as root. It evicts one pod of a Deployment, within its disruption budget, if all this
+//! holds:
+//!
+//! - its two or more pods are ready and on one node
+//! - they have `topologySpreadConstraints` or a `podAntiAffinity`
+//! - since the newest was created, and between 30 seconds and six hours ago, another node that they may use has become
+//!   ready, or a roll has ended
+//! - they have no `emptyDir` and no claim. The annotation `cluster-autoscaler.kubernetes.io/safe-to-evict` overrides
+//!   this, as `"true"` or `"false"`
+//! - no flow is running, and no roll is unfinished
+//!
 //! # Interruptions
 //!
 //! You can end a roll at any time. A step that is running on a host goes on, and the next
@@ -173,6 +187,7 @@ mod replicas;
 mod report;
 mod roll;
 mod session;
+mod spread;
 #[cfg(test)]
 mod tests;
 mod turn;
@@ -219,6 +234,8 @@ enum Command {
     Status(RollArgs),
     /// Put the hosts of an unfinished roll back, and forget it
     Abort(RollArgs),
+    /// Move pods back to the nodes that have returned; for a timer on a control plane
+    Spread,
     /// Answer the requests of a roll on this host; started through ssh
     #[command(hide = true)]
     Agent {
@@ -331,6 +348,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let options = match &args.command {
         Command::Agent { root } => return agent::serve(root, out),
+        Command::Spread => return spread::run(out),
         Command::Plan(options) | Command::Apply(options) => options.with_work()?,
         Command::Guard(options) | Command::Status(options) | Command::Abort(options) => options,
     };
@@ -377,7 +395,7 @@ fn execute(
         Command::Guard(_) => roll.guard(name),
         Command::Status(_) => roll.status(name),
         Command::Abort(_) => roll.abort(name, options.force),
-        Command::Plan(_) | Command::Agent { .. } => roll.plan(),
+        Command::Plan(_) | Command::Spread | Command::Agent { .. } => roll.plan(),
     }
 }
 

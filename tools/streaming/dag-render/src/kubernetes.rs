@@ -32,7 +32,9 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
             site,
             &Step { id: "check.health".to_owned(), commands: check.commands.clone(), ..Step::default() },
         );
-        job["spec"]["schedule"] = "*/5 * * * *".into();
+        job["spec"]["schedule"] = "*/2 * * * *".into();
+        // A job whose pod is on a dead node does not end.
+        job["spec"]["concurrencyPolicy"] = "Allow".into();
         let limits = &mut job["spec"]["jobTemplate"]["spec"];
         (limits["backoffLimit"], limits["activeDeadlineSeconds"]) = (1.into(), 1800.into());
         objects.push(job);

@@ -81,7 +81,7 @@
 //! On Kubernetes, each step is a Deployment, sized by the document's `workloads`. A pod is ready once its command has made
 //! progress, and is restarted after `schedule.timeout` without any; Spark has no probes. The Service `PIPELINE-check-lag`
 //! has the metrics of kafka-lag(1). With a capture, a transform or a query,
-//! the `CronJob` `PIPELINE-check-health` fails while that finds a problem.
+//! the `CronJob` `PIPELINE-check-health` runs every two minutes, and fails while that finds a problem.
 //! The manifest can be an add-on of the platform, or a file for Argo CD.
 //!
 //! With systemd, `bareplane-PIPELINE.target` starts one process for each step, as the user bareplane. Variables come from

@@ -29,6 +29,12 @@ pub(super) struct Progress {
 }
 
 #[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Runs {
+    last_successful_time: String,
+}
+
+#[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Phase {
     phase: String,
@@ -75,8 +81,12 @@ fn condition<'a>(conditions: &'a [Condition], kind: &str, status: &str) -> Optio
     conditions.iter().find(|condition| condition.kind == kind && condition.status == status)
 }
 
-/// Of a cron job, only the last run that has ended counts.
-pub(super) fn check_jobs(jobs: &[Job], now: SystemTime) -> Vec<Finding> {
+/// Of a cron job, only the last run that has ended counts. The job of a successful one may have been deleted.
+pub(super) fn check_jobs(jobs: &[Job], cron_jobs: &[Object<Runs>], now: SystemTime) -> Vec<Finding> {
+    let last_successes: BTreeMap<_, _> = cron_jobs
+        .iter()
+        .map(|cron| (target("cronjob", &cron.metadata), &cron.status.last_successful_time))
+        .collect();
     let mut jobs: Vec<_> = jobs.iter().collect();
     jobs.sort_by_key(|job| &job.status.start_time);
     let (mut findings, mut last_failures) = (Vec::new(), BTreeMap::new());
@@ -85,7 +95,9 @@ pub(super) fn check_jobs(jobs: &[Job], now: SystemTime) -> Vec<Finding> {
             ["Failed", "Complete"].map(|kind| condition(&job.status.conditions, kind, "True"));
         let started_at = values::time::parse_system_time(&job.status.start_time).unwrap_or(now);
         if failed.or(complete).is_some() {
-            last_failures.insert(job_target(job), failed);
+            let is_outdated =
+                last_successes.get(&job_target(job)).is_some_and(|time| **time > job.status.start_time);
+            last_failures.insert(job_target(job), failed.filter(|_| !is_outdated));
         } else if job.status.active > 0 && started_at + Duration::from_hours(MAX_JOB_HOURS) < now {
             findings.push(warning(
                 "job-running",

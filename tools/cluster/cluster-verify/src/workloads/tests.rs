@@ -42,8 +42,14 @@ fn a_failed_run_counts_until_a_later_one_succeeds() {
             from_value(json!({"metadata": owned_by("CronJob", "bill"), "status": status})).unwrap()
         };
         let now = values::time::parse_system_time("2026-01-01T20:00:00Z").unwrap();
-        names(&objects::check_jobs(&runs.iter().map(job).collect::<Vec<_>>(), now))
+        let cron_job = json!({"metadata": {"namespace": "shop", "name": "bill"}, "status": {"lastSuccessfulTime": "2026-01-01T06:00:00Z"}});
+        names(&objects::check_jobs(
+            &runs.iter().map(job).collect::<Vec<_>>(),
+            &[from_value(cron_job).unwrap()],
+            now,
+        ))
     };
+    assert!(check(&[("05", "Failed")]).is_empty());
     assert_eq!(check(&[("11", "Failed"), ("10", "Complete"), ("12", "")]), ["job-failed shop/cronjob/bill"]);
     assert_eq!(check(&[("11", "Complete"), ("10", "Failed"), ("07", "")]), ["job-running shop/cronjob/bill"]);
 }

@@ -30,6 +30,10 @@ pub(super) fn judge_disks(survey: &Survey, report: &mut Report) {
                 .file(mount);
             if percent >= FULL_PERCENT {
                 (finding.status, finding.severity) = (Status::Fail, Severity::Critical);
+                // No shipper can count the lines that were never written.
+                if ["/", "/var", "/var/log"].contains(&mount) {
+                    finding.why += "; new log lines may be lost";
+                }
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Sorts the findings about components and objects of the cluster into their areas.
 
 use platform::Role;
-use records::{Finding, Status};
+use records::{Finding, Severity, Status};
 
 use super::cluster::kubectl;
 use super::probes::Probe;
@@ -30,6 +30,14 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     adopted.adopt(probes.iter().flat_map(|(_, probe)| probe.records("finding")).collect(), |finding| {
         next_command(survey, finding)
     });
+    // The cron job's own status hides a failure while the next run is active, which may be at every check.
+    for finding in adopted
+        .findings
+        .iter_mut()
+        .filter(|finding| finding.check == "job-failed" && finding.target.contains("/cronjob/"))
+    {
+        (finding.status, finding.severity) = (Status::Fail, Severity::High);
+    }
     findings.extend(adopted.findings);
     for report in reports {
         let own = findings.extract_if(.., |finding| area(finding) == report.area);

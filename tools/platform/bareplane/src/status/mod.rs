@@ -20,6 +20,7 @@ mod services;
 mod sites;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 mod workloads;
 
 use std::path::PathBuf;

@@ -15,6 +15,7 @@ use super::operation::Operation;
 use super::probes::{Probes, RATES_DIR};
 use super::render::{check_value, worst_first, zabbix_value};
 use super::report::Report;
+use super::watchdog::Watchdog;
 use super::{Scope, StatusArgs, Survey, problems};
 use crate::remote::RemoteArgs;
 
@@ -36,11 +37,18 @@ pub(crate) struct MonitorArgs {
     /// Directory of Bareplane's commands
     #[arg(long, value_name = "DIR", default_value = "/usr/local/bin")]
     commands: String,
+    /// Only send a test message without Zabbix, as during its outage
+    #[arg(long)]
+    test_alarm: bool,
 }
 
 pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     let (platform, name) =
         (&args.file.parse_document(platform::parse)?, cli::host_name(args.host.as_deref())?);
+    let watchdog = Watchdog { platform, host: &name };
+    if args.test_alarm {
+        return watchdog.send_test().map(|()| Answer::Yes);
+    }
     let invalid = |reason: &str| Error::invalid(format!("reading {}", args.file), reason);
     let host = platform.host(&name).ok_or_else(|| invalid(&format!("no host is called {name}")))?;
     let zabbix = platform.endpoints.zabbix.as_ref().ok_or_else(|| invalid("it has no endpoints.zabbix"))?;
@@ -74,10 +82,19 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         values.extend(problems::values(&platform.zabbix_cluster_host(), &cluster, &operation));
     }
     values.iter().try_for_each(|value| out.emit(value))?;
-    send(&values, &zabbix.server, &platform.psk_identity())?;
+    let result = send(&values, &zabbix.server, &platform.psk_identity());
+    let sent_file = Path::new(STATE_DIR).join("sent");
+    // Until the first success, cluster-up is watching.
+    if host.has_role(Role::ControlPlane) && sent_file.exists() {
+        let notified = result
+            .as_ref()
+            .map_or_else(|error| watchdog.report_outage(error, is_reporter), |()| watchdog.report_recovery());
+        notified.unwrap_or_else(|error| cli::warn(error.to_string()));
+    }
+    result?;
     // `status` and cluster-up read the file's time.
     fs::create_dir_all(STATE_DIR)
-        .and_then(|()| fs::write(Path::new(STATE_DIR).join("sent"), ""))
+        .and_then(|()| fs::write(sent_file, ""))
         .context(format!("writing {STATE_DIR}"))?;
     Ok(Answer::Yes)
 }

@@ -24,6 +24,7 @@ mod reconfigure;
 mod renewal;
 mod repositories;
 mod runtime;
+mod spread;
 mod updates;
 mod upgrade;
 mod verify;
@@ -60,6 +61,7 @@ const PARTS: &Parts<Up> = &[
     &network::Network,
     &backup::BackupTimer,
     &renewal::Renewal,
+    &spread::SpreadTimer,
     &verify::Verify,
     &addons::Addons,
     &monitoring::Monitoring,

@@ -73,7 +73,11 @@ impl Part<Up> for Monitoring {
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
         converge(run, hosts, secrets, Verb::Apply)?;
-        if up.sends_test_alarm { notify(run, "test") } else { Ok(()) }
+        if up.sends_test_alarm {
+            notify(run, "test")?;
+            test_direct_alarm(run, hosts)?;
+        }
+        Ok(())
     }
 }
 
@@ -84,6 +88,12 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
     };
     let install = Remote::node_step("programs", verb).arg("/usr/sbin/zabbix_agentd=zabbix-agent,/usr/bin/jq");
     run.step(hosts, &install.timeout(NO_TIME_LIMIT))?;
+    if settings.notify.is_some() {
+        run.step(
+            &hosts.control_planes(),
+            &Remote::node_step("programs", verb).arg("/usr/bin/curl").timeout(NO_TIME_LIMIT),
+        )?;
+    }
     let synced = sync_hosts(run, &settings, verb)?;
     let findings = synced.findings()?;
     // An agent must not get a key that Zabbix has refused for its host.
@@ -100,7 +110,10 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
     }
     let (for_all, for_poller): (Vec<_>, Vec<_>) =
         secrets.into_iter().partition(|file| !file.name().starts_with("agents/bmc-"));
+    let (for_all, for_control_planes): (Vec<_>, Vec<_>) =
+        for_all.into_iter().partition(|file| !file.name().starts_with("agents/notify-"));
     run.send(&hosts, &for_all)?;
+    run.send(&hosts.control_planes(), &for_control_planes)?;
     run.send(&poller, &for_poller)?;
     sections::converge_agents(run, &hosts, SECTION, verb)?;
     if verb == Verb::Apply {
@@ -112,6 +125,17 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
 fn notify(run: &mut Run, subcommand: &str) -> Outcome {
     let command = ["zbx-sync", "notify", subcommand, "--platform", &run.work.snapshot()];
     sections::run_on_server(run, "zabbix", &command).map(drop)
+}
+
+/// Has a control plane send a message by itself, as it does during an outage of Zabbix.
+fn test_direct_alarm(run: &mut Run, hosts: &Hosts) -> Outcome {
+    let control_planes = run.available(&hosts.control_planes());
+    let Some((_, host)) = control_planes.one_by_one().next() else { return Ok(()) };
+    run.step(
+        &host,
+        &Remote::command("bareplane", "monitor")
+            .args(["--test-alarm", "/etc/bareplane/agents/platform.json"]),
+    )
 }
 
 fn await_values(run: &mut Run, hosts: &Hosts) -> Outcome {
