@@ -8,6 +8,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: '{{ $labels.target }}: {{ $labels.name }} is in a critical state'
+      runbook: man bareplane-alarms
 
   - alert: HardwareWarning
     expr: bareplane_part_health == 1
@@ -15,12 +16,14 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.target }}: {{ $labels.name }} reports a fault'
+      runbook: man bareplane-alarms
 
   - alert: DriveFailurePredicted
     expr: bareplane_drive_failure_predicted == 1
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.target }}: {{ $labels.name }} expects to fail'
+      runbook: man bareplane-alarms
 
   # Some machines give limits but no health. A sensor that is already critical raises no second alert.
   - alert: SensorAboveLimit
@@ -32,6 +35,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: '{{ $labels.target }}: {{ $labels.name }} is at {{ $value }}, above its critical limit'
+      runbook: man bareplane-alarms
 
   - alert: SensorBelowLimit
     expr: >-
@@ -42,6 +46,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: '{{ $labels.target }}: {{ $labels.name }} is at {{ $value }}, below its critical limit'
+      runbook: man bareplane-alarms
 
   - alert: SensorUnreadable
     expr: bareplane_sensor_state{state="unreadable"}
@@ -49,6 +54,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.target }}: {{ $labels.name }} has no value'
+      runbook: man bareplane-alarms
 
 - name: bareplane-collection
   rules:
@@ -59,6 +65,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: '{{ $labels.target }} cannot be read over {{ $labels.source }}'
+      runbook: man bareplane-alarms
 
   - alert: ScrapeIncomplete
     expr: bareplane_scrape_complete == 0 and on (target) count by (target) ({__name__=~"bareplane_.+", id!=""})
@@ -66,6 +73,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.target }}: some values cannot be read over {{ $labels.source }}'
+      runbook: man bareplane-alarms
 
   # A page in a file outlives the job that wrote it.
   - alert: ScrapeStale
@@ -73,3 +81,4 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $labels.target }} has not been read over {{ $labels.source }} for 10 minutes'
+      runbook: man bareplane-alarms

@@ -8,10 +8,11 @@ use crate::workspace::Workspace;
 use crate::{Report, Result, generated, links, roff};
 
 /// The man pages that are not about one command, and their names in `docs/`.
-const TOPIC_PAGES: [(&str, &str); 4] = [
+const TOPIC_PAGES: [(&str, &str); 5] = [
     ("bareplane.7", "contract"),
     ("bareplane-platform.5", "platform"),
     ("bareplane-pipeline.5", "pipeline"),
+    ("bareplane-alarms.7", "alarms"),
     ("bareplane-recipes.7", "recipes"),
 ];
 

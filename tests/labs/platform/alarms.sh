@@ -97,7 +97,7 @@ assert_alarms() {
   for fault; do since[$fault]=$EPOCHSECONDS && expect 0 "break_$fault"; done
   for fault; do
     eventually 330 first_mail "${since[$fault]}" "^Problem: .*(${SUBJECTS[$fault]})"
-    assert_records ".[0] | .to == \"oncall@shop.lan\" and (.body | test(\"next: .\"))"
+    assert_records ".[0] | .to == \"oncall@shop.lan\" and (.body | test(\"next: .\") and test(\"man bareplane-alarms\"))"
     proved "$(jq -r "\"\\(.subject), after \\(.time - ${since[$fault]}) s\"" "$OUT")"
   done
   for fault; do since[$fault]=$EPOCHSECONDS && expect 0 "mend_$fault"; done
