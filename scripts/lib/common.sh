@@ -15,7 +15,7 @@ die() {
 usage() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$0" || true; }
 
 # The release of the flows. `cargo xtask lint` compares it with Cargo.toml.
-RELEASE=0.1.0
+RELEASE=0.2.0
 print_version() { echo "${0##*/} $RELEASE" || true; }
 
 # platform_value FILE PATH OPTION: prints a value of the platform document, which stands in for the option.

@@ -1,12 +1,29 @@
-//! Collects the name, area and summary of every command and flow.
+//! Collects the name, area and summary of every command and flow, and the commit for `--version`.
 
 use std::error::Error;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{env, fs};
+
+fn git(args: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
+}
+
+/// Returns the checkout's commit. A debug build has none, so that a commit does not outdate it.
+fn commit(root: &Path) -> Option<String> {
+    if env::var("PROFILE").ok()? != "release" || !root.join(".git").exists() {
+        return None;
+    }
+    println!("cargo::rerun-if-changed={}", git(&["rev-parse", "--git-path", "logs/HEAD"])?);
+    git(&["rev-parse", "--short=8", "HEAD"])
+}
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../..");
+    let suffix = commit(&root).map(|commit| format!(" (commit {commit})")).unwrap_or_default();
+    println!("cargo::rustc-env=VERSION_WITH_COMMIT={}{suffix}", env::var("CARGO_PKG_VERSION")?);
     let read = |path: PathBuf| {
         println!("cargo::rerun-if-changed={}", path.display());
         fs::read_to_string(path)

@@ -295,7 +295,8 @@ fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli:
         }
         (None, Engine::FluentBit, _) => "docker.io/fluent/fluent-bit:5.0.9".to_owned(),
         (None, Engine::Bareplane, Some(registry)) => {
-            format!("{registry}/node-logs:{}", env!("CARGO_PKG_VERSION"))
+            // Existing registries have this tag, so it does not follow the release.
+            format!("{registry}/node-logs:0.1.0")
         }
         (None, Engine::Bareplane, None) => {
             return Err(Error::invalid(

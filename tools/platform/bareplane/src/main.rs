@@ -82,6 +82,9 @@
 //! of the whole cluster, to the Zabbix host `cluster NAME`. The hosts have no login to Kafka, and none that may search
 //! the logs; they check that the log servers respond instead. The status is 0 if Zabbix has the result, else 3.
 //!
+//! If Zabbix fails in three runs in a row, that control plane itself tells the recipients of `monitoring.notify`, and
+//! again when Zabbix is back. bareplane-alarms(7) explains each alarm.
+//!
 //! # History
 //! `history` lists the undo journals of all hosts and of this machine, oldest first, each with the command that
 //! reverts it. Undo the newest first: an undo is refused if its files have changed since. By default a command
@@ -157,7 +160,7 @@ enum Format {
 }
 
 fn main() -> ExitCode {
-    cli::main_with(&cli::tool!(), prepare, run)
+    cli::main_with(&cli::Tool { version: env!("VERSION_WITH_COMMIT"), ..cli::tool!() }, prepare, run)
 }
 
 fn prepare(command: clap::Command, argv: &[OsString]) -> cli::Result<clap::Command> {
