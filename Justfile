@@ -169,11 +169,13 @@ bench-delivery:
     tests/bench/delivery-values
     tests/bench/delivery-hooks
 
-# Run the random-kill tests with a hundred rounds instead of ten, then ten minutes at full CPU load without a failover
-# (root)
+# Run the random-kill tests with a hundred rounds instead of ten, ten minutes at full CPU load without a failover, and
+# an hour of random faults each for the areas platform and streaming (root)
 soak *areas:
     SOAK=1 tests/e2e/run {{areas}}
     tests/bench/ha --only soak
+    {{ if areas =~ '^$|platform' { 'tests/soak/platform' } else { '' } }}
+    {{ if areas =~ '^$|streaming' { 'tests/soak/pipeline' } else { '' } }}
 
 # Run the test oracles that are too slow for every run, such as a complete Argo CD (root)
 slow-oracles:

@@ -20,7 +20,8 @@ lint_python() {
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
     "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,pods}.py \
       tools/*/spark-render/templates/{common,query}.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/http_stub.py tests/conformance/*.py
+    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/http_stub.py tests/conformance/*.py &&
+    "${mypy[@]}" --strict --exclude 'test_' tests/soak
 }
 
 # install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
@@ -52,5 +53,6 @@ check_repository() {
   # The check imports every plug-in, and some of them use PyYAML.
   install_or_skip "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
   step "test runner" python3 -B -m unittest discover -s tests/runner
+  step "verdicts of the soaks" python3 -B -m unittest discover -s tests/soak
   return 0
 }

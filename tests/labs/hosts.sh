@@ -101,10 +101,17 @@ hosts_save() {
   find "$STATE" -maxdepth 1 -type f -exec cp -at "$1/state" {} +
 }
 
+# limit_disk DIR: gives the host a file system of its own, which a test can fill. The images stay outside it.
+limit_disk() {
+  mkdir "$1/limited" && mount -t tmpfs -o "size=$HOST_DISK_SIZE" "$LAB" "$1/limited"
+  mkdir "$1"/limited/{up,work} && ln -s limited/{up,work} "$1"
+}
+
 # host_saved_disk NAME DIR
 host_saved_disk() {
   mkdir "$STATE/disks/$1"
-  cp -a --sparse=always "$2" "$STATE/disks/$1/up"
+  [ -z "${HOST_DISK_SIZE:-}" ] || limit_disk "$STATE/disks/$1"
+  cp -a --sparse=always "$2/." "$STATE/disks/$1/up"
   mount_disk "$1"
   local store=$IMAGES/containerd
   ! are_images_pulled || store=$2.containerd
@@ -390,7 +397,7 @@ hosts_down() {
     ip netns pids "$ns" | xargs -r kill -KILL 2>/dev/null || true
     ip netns del "$ns"
   done
-  for name in "$STATE"/disks/*/root; do
+  for name in "$STATE"/disks/*/{root,limited}; do
     [ ! -d "$name" ] || umount -l "$name" 2>/dev/null || true
   done
   ! mountpoint -q "$STATE/disks" || umount -l "$STATE/disks"

@@ -18,6 +18,10 @@ stream_site_up() {
   ip link add site type veth peer name uplink netns "$CLUSTER_LAB-sw"
   client ip link set uplink master br0 up
   ip address add $SITE_ADDRESS/24 dev site && ip link set site up
+  stream_servers_up
+}
+
+stream_servers_up() {
   export DATABASE="postgres://app@$SITE_ADDRESS/postgres?sslmode=require" SHOP_PASSWORD=app-secret BROKERS=$SITE_ADDRESS:9092
   KAFKA_OPTIONS=advertised.listeners=PLAINTEXT://$BROKERS kafka_up "$WORK/kafka"
   postgres_up "$WORK/pg"

@@ -7,6 +7,7 @@ SITE_NAMES=({registry,mirror,git,charts,zabbix,es,kibana,mail,s3}.lan registry-1
   osv-vulnerabilities.storage.googleapis.com secdb.alpinelinux.org security-tracker.debian.org cdn.amazonlinux.com linux.oracle.com
   raw.githubusercontent.com packages.broadcom.com nvd.nist.gov www.cisa.gov epss.empiricalsecurity.com)
 SITE_JOBS=()
+ZABBIX_SETTINGS=(CacheUpdateFrequency=10 "SSLCALocation=${WORK:-}/trusted")
 
 site_job() { job "$@" >>"$WORK/site.log" 2>&1 && SITE_JOBS+=("$JOB"); }
 
@@ -41,14 +42,18 @@ front() {
   site_job haproxy -n 1000 -f "$1.cfg"
 }
 
+start_registry() { registry_serve "$WORK/site" registry 5000 "http: {addr: '127.0.0.1:5000', secret: any}"; }
+start_git() { site_job python3 "$ROOT/tests/standins/git_server.py" 8001 "$WORK/site/git" oauth2 "$CHARTS_TOKEN" && GIT_JOB=$JOB; }
+stop_git() { end_job "$GIT_JOB"; }
+
 # Starts DNS, the registry, Git, the repository of charts, an empty S3 and a BMC.
 site_up() {
   local backend
   printf '. {\nbind %s\nhosts\n}\n' $SITE_ADDRESS >Corefile
   site_job "$COREDNS/bin/coredns"
-  registry_serve "$WORK/site" registry 5000 "http: {addr: '127.0.0.1:5000', secret: any}"
+  start_registry
   git init -q --bare site/git/shop/charts.git
-  site_job python3 "$ROOT/tests/standins/git_server.py" 8001 "$WORK/site/git" oauth2 "$CHARTS_TOKEN"
+  start_git
   site_job busybox httpd -f -p 127.0.0.1:8002 -h site/charts
   site_job python3 "$ROOT/tests/standins/bmc.py" 443 listen=$BMC_ADDRESS tls=site/server
   { seaweedfs_up "$WORK" && s3_bucket backups; } || fail "SeaweedFS does not start"
@@ -85,7 +90,7 @@ feeds_up() {
 observers_up() {
   mkdir trusted && cp site/ca.crt trusted && openssl rehash trusted
   site_job mail_server "$WORK/mail" $SITE_ADDRESS:587 site/server.{crt,key}
-  zabbix_up "$WORK/zabbix" 7.0 CacheUpdateFrequency=10 "SSLCALocation=$WORK/trusted" || fail "Zabbix does not start"
+  zabbix_up "$WORK/zabbix" 7.0 "${ZABBIX_SETTINGS[@]}" || fail "Zabbix does not start"
   elastic_up "$WORK" || fail "Elasticsearch does not start"
   site_job python3 "$ROOT/tests/standins/lifecycles.py" 8004 "$ELASTIC" elastic/tls/ca.crt
   PASSWORD=$ELASTIC_PASSWORD site_job python3 "$ROOT/tests/standins/kibana.py" 8005 kibana
