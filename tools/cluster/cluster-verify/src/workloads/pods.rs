@@ -97,5 +97,11 @@ fn check_pod(pod: &Pod, target: &str) -> Option<Finding> {
             .filter(|_| owner.is_none_or(|owner| owner.kind != "Job"))
             .map(|_| "is not ready".to_owned())?,
     };
-    Some(warning("pod-ready", target, format!("the pod {name} {problem}")))
+    // Such a job neither fails nor lets the next run start.
+    let is_stuck_job = waiting.is_some() && owner.is_some_and(|owner| owner.kind == "Job");
+    Some(warning(
+        if is_stuck_job { "job-failed" } else { "pod-ready" },
+        target,
+        format!("the pod {name} {problem}"),
+    ))
 }

@@ -35,6 +35,21 @@ fn a_workload_has_the_finding_of_its_worst_pod_on_a_ready_node() {
 }
 
 #[test]
+fn a_job_that_cannot_pull_its_image_has_failed() {
+    let check = |reason| {
+        let status =
+            json!({"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": reason}}}]});
+        names(&pods::check(
+            &[from_value(json!({"metadata": owned_by("Job", "bill"), "status": status})).unwrap()],
+            &[],
+            &[],
+        ))
+    };
+    assert_eq!(check("ImagePullBackOff"), ["job-failed shop/job/bill"]);
+    assert_eq!(check("ContainerCreating"), ["pod-ready shop/job/bill"]);
+}
+
+#[test]
 fn a_failed_run_counts_until_a_later_one_succeeds() {
     let check = |runs: &[(&str, &str)]| {
         let job = |(hour, end): &(&str, &str)| {

@@ -55,7 +55,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     fs::create_dir_all(RATES_DIR).unwrap_or_else(|error| cli::warn(format!("creating {RATES_DIR}: {error}")));
     let args =
         &StatusArgs { remote: RemoteArgs::for_hints(&args.commands), pipeline: Vec::new(), timeout: None };
-    let is_reporter = is_reporter(platform, host);
+    let is_reporter = reports_for_cluster(platform, host);
     let probes = &Probes::run_here(args, platform, host, is_reporter, CHECK_TIMEOUT)?;
     if let Some(reason) = process::requested_reason() {
         return Err(Error::unavailable("running the checks", reason));
@@ -86,9 +86,11 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     let sent_file = Path::new(STATE_DIR).join("sent");
     // Until the first success, cluster-up is watching.
     if host.has_role(Role::ControlPlane) && sent_file.exists() {
-        let notified = result
-            .as_ref()
-            .map_or_else(|error| watchdog.report_outage(error, is_reporter), |()| watchdog.report_recovery());
+        // A host that was cut off took itself for the reporter, and may be back by now.
+        let notified = result.as_ref().map_or_else(
+            |error| watchdog.report_outage(error, reports_for_cluster(platform, host)),
+            |()| watchdog.report_recovery(),
+        );
         notified.unwrap_or_else(|error| cli::warn(error.to_string()));
     }
     result?;
@@ -101,7 +103,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
 
 /// The first control plane whose API port is open reports for the cluster; if none is, each does. Two reporters send the
 /// same IDs, and so raise one problem.
-fn is_reporter(platform: &Platform, host: &Host) -> bool {
+fn reports_for_cluster(platform: &Platform, host: &Host) -> bool {
     let is_open = |address| {
         TcpStream::connect_timeout(&SocketAddr::new(address, platform.network.api_port), CONNECT_TIMEOUT)
             .is_ok()

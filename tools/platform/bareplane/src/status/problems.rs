@@ -58,8 +58,10 @@ impl Problem<'_> {
     /// Returns how many runs must see it, and within which time.
     fn delay(&self) -> (u8, &'static str) {
         match self.finding.check.as_str() {
-            // These have been retried for minutes.
-            "backup" | "backlog" if self.is_urgent() => (1, "150s"),
+            // It has been retried for minutes.
+            "backup" if self.is_urgent() => (1, "150s"),
+            // Every host has one when the log server returns.
+            "backlog" if self.is_urgent() => (3, "4m"),
             _ if self.is_urgent() => (2, "150s"),
             _ if self.finding.status == Status::Unknown => (3, "4m"),
             _ => (12, "15m"),
