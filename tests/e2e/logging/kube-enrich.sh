@@ -78,6 +78,15 @@ expect 0 kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state watched --
 assert_records "length == 2 and all(.\"kubernetes.pod.name\" != \"$name\")"
 proved "namespaces and pods are excluded by name, and by an annotation that the watch has delivered"
 
+# With this limit, writing a file fails as on a full disk.
+(trap '' XFSZ && ulimit -Sf 0 && exec kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state delayed --watch-only) 2> >(cat >full.err) &
+watcher=$!
+within 20 grep -q delayed full.err
+prlimit --pid "$watcher" --fsize=unlimited
+within 20 test -s delayed
+kill "$watcher"
+proved "the watcher outlasts a full disk, and then saves what it has seen"
+
 mkdir own-format && cp -r pods own-format
 for log in own-format/pods/*/c/0.log; do printf '2026-01-31T12:00:01Z stdout F \e[31mworse\e[0m: pay\n' >"$log"; done
 expect 0 log-parse --pods watched <(log-tail --until end "$WORK/own-format/pods/*/*/*.log")

@@ -116,7 +116,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if args.watch_only {
         watch::lock(&cache).refresh(&enricher.client);
         while !stop.sleep(SAVE_INTERVAL) {
-            watch::lock(&cache).save()?;
+            let mut pods = watch::lock(&cache);
+            match pods.save() {
+                // Until the disk has room, only this process knows the pods that end.
+                Err(error) if error.status() == 3 => pods.warn_once("state", error.to_string()),
+                result => result?,
+            }
         }
         return Ok(Answer::Yes);
     }

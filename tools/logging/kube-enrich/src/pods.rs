@@ -200,7 +200,7 @@ impl PodCache {
             (self.cached.refreshed_at, self.cached.has_failed, self.is_dirty) = (unix_time(), false, true);
             self.cached.missing.clear();
         }
-        if !std::mem::take(&mut self.is_dirty) {
+        if !self.is_dirty {
             return Ok(());
         }
         // Other runs share the file, and may have seen pods that are gone by now.
@@ -218,6 +218,7 @@ impl PodCache {
             Err(error) if cli::is_unattended() => self.warn_once("state", error.to_string()),
             result => result?,
         }
+        self.is_dirty = false;
         Ok(())
     }
 
