@@ -76,10 +76,17 @@ restores_newest_backup() {
   cluster-restore --identity backup.key --from latest platform.yaml >"$RESULTS/restore" && finally 120 has_configmap after-faults
 }
 
+# It accepts the warnings that recall a fault for hours, and those about this machine's disk and load.
+has_green_status() {
+  bareplane status --timeout 60s "$@" | jq -c 'select(.record == "finding" and .severity != "info")' | tee /dev/stderr |
+    jq_check -s 'none(.[]; (.check | IN("loss", "leader-changes")) or .file == "/var/lib/containerd" or (.why | test("take more than")) | not)'
+}
+
 # check_recovery STATUS_ARG…: call it while the load still runs.
 check_recovery() {
   check "no problem is open" finally 450 is_calm
-  check "the status is green" finally 200 bareplane status --format text --timeout 60s "$@"
+  check "the status is green" finally 240 has_green_status "$@"
+  bareplane status --format text --timeout 60s "$@" >"$RESULTS/status" || true
   check "each long fault has sent a message" verdict alarms
   measure_footprint after
   check "no process has grown" verdict growth

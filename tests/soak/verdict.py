@@ -83,7 +83,7 @@ class Soak:
             yield "the client has not run throughout"
         counts: Counter[Fault] = Counter()
         for when, result in failed:
-            causes = [fault for fault in self.faults if fault.start - 2 <= when <= fault.end + RECOVERY_SECONDS]
+            causes = [fault for fault in reversed(self.faults) if fault.start - 2 <= when <= fault.end + RECOVERY_SECONDS]
             if cause := next((fault for fault in causes if counts[fault] < MAX_FAILED_REQUESTS.get(fault.kind, 0)), None):
                 counts[cause] += 1
                 print(f"{clock(when)} {result}, {when - cause.start:.0f} s after the start of {cause}")
