@@ -11,7 +11,8 @@ reissue() {
 
 # is_served_for HOST PORT DAYS: whether the certificate on that port is valid for so long, as openssl sees it.
 is_served_for() {
-  { client openssl s_client -connect "$(host_address "$1"):$2" </dev/null 2>/dev/null || true; } |
+  # A firewall opens etcd's port only to the control planes.
+  { nsenter --net="/run/netns/$CLUSTER_LAB-$1" openssl s_client -connect "$(host_address "$1"):$2" </dev/null 2>/dev/null || true; } |
     openssl x509 -noout -checkend $(($3 * 86400)) >/dev/null
 }
 
