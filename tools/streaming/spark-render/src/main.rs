@@ -44,7 +44,9 @@
 //!
 //! With both rules, a row more than a day ahead of the clock is counted, but closes no other window, and the job
 //! keeps late rows. If a partition was silent for `idle`, its rows for closed
-//! windows are late; stream-agg aggregates them a second time, to the topic of late rows.
+//! windows are late; stream-agg aggregates them a second time, to the topic of late rows. Unlike stream-agg, the job
+//! does not wait for the other partitions after all were silent. If they have different producers, choose an `idle`
+//! that outlasts an outage.
 //!
 //! # Digits
 //! Sums, averages, minima, maxima and quantiles are equal to those of stream-agg. `distinct` is exact, but in

@@ -6,6 +6,7 @@ mod copartition;
 mod input_order;
 mod output_progress;
 mod reader;
+mod resumption;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,8 @@ use process::StopSignal;
 use schema_registry_options::{Decoder, Encoders};
 
 use self::reader::MessageReader;
-use self::source::{Source, SourceMetadata, now_ms};
+use self::resumption::Resumption;
+use self::source::{Activity, Source, SourceMetadata, now_ms};
 use crate::fingerprint;
 use crate::job::Job;
 use crate::merge::{Merger, PartsMessage};
@@ -65,6 +67,9 @@ struct Processor<'a> {
     parts_at_eof: BTreeSet<i32>,
     /// Whether some partitions are assigned neither to this member nor to any other.
     is_assignment_incomplete: bool,
+    resumption: Option<Resumption>,
+    /// Whether the last commit has kept event times back from the mergers.
+    is_watermark_held: bool,
     counts: Counts,
     /// The counts at the last commit. Messages after it may be read again.
     committed_counts: Counts,
@@ -134,6 +139,9 @@ pub(crate) fn run(
         Consumer::subscribed(connection, &topics.group, instance_id, Isolation::Committed, &topic_names)
             .context("joining the group")
     };
+    let resumption = topics
+        .idle_timeout
+        .map(|timeout| connection.cluster_uncommitted().map(|cluster| Resumption::new(timeout, cluster)));
     let mut consumer = join_group()?;
     let mut processor = Processor {
         job,
@@ -154,6 +162,8 @@ pub(crate) fn run(
         others_progress: BTreeMap::new(),
         parts_at_eof: BTreeSet::new(),
         is_assignment_incomplete: false,
+        resumption: resumption.transpose().context("asking the brokers")?,
+        is_watermark_held: false,
         counts: Counts::default(),
         committed_counts: Counts::default(),
         identities,
@@ -311,6 +321,13 @@ impl Processor<'_> {
         })
     }
 
+    /// Returns the input partitions that are not assigned to this member.
+    fn other_inputs(&self) -> Vec<TopicPartition> {
+        let is_other =
+            |partition: &&TopicPartition| self.find_source(&partition.topic, partition.partition).is_none();
+        self.input_partitions.iter().filter(is_other).cloned().collect()
+    }
+
     /// Handles a message of an input topic or of the parts topic.
     fn handle_message(&mut self, message: &Message) -> ProcessResult<()> {
         let origin = message.partition_handle();
@@ -465,14 +482,29 @@ impl Processor<'_> {
         self.assign(consumer, &assigned_partitions)
     }
 
+    /// Advances the event time of the partitions that are read to their end.
+    fn observe_ends(&mut self) {
+        let is_finished = self.topics.should_flush && self.are_inputs_read();
+        for Task { stage, sources } in &mut self.tasks {
+            for source in sources {
+                if source.is_at_eof
+                    || self.topics.until_end
+                        && self.initial_end_offsets.get(&source.id) == Some(&source.next_offset)
+                {
+                    let progress_us = source.order.reach_end(source.is_silent(self.topics.idle_timeout));
+                    stage.engine.observe_time(source.stage_index, progress_us, &mut |_| {});
+                }
+                source.is_finished |= is_finished;
+            }
+        }
+    }
+
     /// Commits the accumulated partial aggregates, the watermarks and the offsets in one transaction.
     fn commit(&mut self, consumer: &Consumer) -> ProcessResult<()> {
         self.reader.expected_fields.check_sample().context("reading")?;
         self.last_commit_at = Instant::now();
         self.uncommitted_messages = 0;
         let mut offsets = BTreeMap::new();
-        let should_flush = self.topics.should_flush;
-        let are_inputs_read = self.are_inputs_read();
         // Send all partial aggregates before any watermark, so that no window closes before those read with
         // that watermark arrive.
         let (sender, parts_topic) = (&mut self.sender, &self.parts_topic);
@@ -483,20 +515,17 @@ impl Processor<'_> {
                 sender.send(parts_topic, None, Some(key), &PartsMessage::Part(&part).encode());
             });
         }
+        self.observe_ends();
+        self.is_watermark_held =
+            self.has_news() && self.resume_partitions(consumer).context("looking for new messages")?;
         for Task { stage, sources } in &mut self.tasks {
             for source in sources {
-                if source.is_at_eof
-                    || self.topics.until_end
-                        && self.initial_end_offsets.get(&source.id) == Some(&source.next_offset)
-                {
-                    let progress_us = source.order.reach_end(source.is_silent(self.topics.idle_timeout));
-                    stage.engine.observe_time(source.stage_index, progress_us, &mut |_| {});
-                }
                 let latest_us = stage.engine.latest_us(source.stage_index);
-                if should_flush && are_inputs_read {
-                    source.is_finished = true;
-                }
-                let status = source.status_messages(latest_us, self.topics.idle_timeout);
+                let status = if self.is_watermark_held {
+                    source.holding_messages()
+                } else {
+                    source.status_messages(latest_us, self.topics.idle_timeout)
+                };
                 if status != source.last_status {
                     for message in &status {
                         for partition in 0..self.parts_partition_count {
@@ -506,13 +535,14 @@ impl Processor<'_> {
                 } else if source.next_offset == source.committed_offset {
                     continue;
                 }
-                source.last_status = status;
+                source.set_status(status);
                 source.committed_offset = source.next_offset;
                 let source_metadata = SourceMetadata {
                     topic: self.identities.get(&source.id.topic).cloned().unwrap_or_default(),
                     parts_topic: self.identities.get(&self.parts_topic).cloned().unwrap_or_default(),
                     order: source.order,
                     recent: source.recent,
+                    is_idle: source.activity != Activity::Active,
                     ..source.checkpoint_metadata(&self.fingerprint, latest_us, stage)
                 };
                 let metadata = serde_json::to_string(&source_metadata).unwrap_or_default();
@@ -537,6 +567,12 @@ impl Processor<'_> {
         }
         self.sender.check()?;
         self.counts.rows += std::mem::take(&mut self.sender.row_count);
+        if self.sender.late_row_count > 0 {
+            cli::warn(format!(
+                "{} results lack the rows of a partition that was idle",
+                self.sender.late_row_count
+            ));
+        }
         self.counts.late_rows += std::mem::take(&mut self.sender.late_row_count);
         if offsets.is_empty() && !self.sender.producer.in_transaction() {
             return Ok(());

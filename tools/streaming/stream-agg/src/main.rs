@@ -121,7 +121,10 @@
 //! again. It is also refused if that topic or the input was deleted and created again.
 //!
 //! The watermark does not wait for a partition that is silent for `--idle`. If rows for closed windows arrive
-//! from it later, their results go to the topic of late rows. With `--txn-id`, a restarted process continues
+//! from it later, their results go to the topic of late rows. A partition with unread messages is not silent. If all
+//! were silent, as in an outage, a run without `--until` gives the others that time again after the first message.
+//!
+//! With `--txn-id`, a restarted process continues
 //! at once. Each process needs its own ID: if two have the same, the older one ends with status 1. One whose
 //! commit hangs, and that cannot find out whether it was replaced, ends with status 3.
 //!

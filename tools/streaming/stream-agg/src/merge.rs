@@ -98,6 +98,9 @@ pub(crate) struct MergerMetadata {
     /// The bounds of the results that are still to come.
     #[serde(default)]
     pub(crate) progress: streaming_records::WindowProgress,
+    /// How many of the last parts came after their windows were closed, for kafka-lag.
+    #[serde(default)]
+    pub(crate) recent: streaming_records::RecentRows,
 }
 
 /// Merges the partial aggregates in one partition of the `GROUP.parts` topic into result rows.
@@ -154,7 +157,7 @@ impl Merger {
         connection: &Connection,
         partition: &TopicPartition,
     ) -> cli::Result<Self> {
-        let replay_from = metadata.replay_from;
+        let (replay_from, recent) = (metadata.replay_from, metadata.recent);
         let mut merger = Self::new(plan, source_count, metadata, replay_from)?;
         if merger.metadata.snapshot {
             let mut snapshot_state = Vec::new();
@@ -186,6 +189,7 @@ impl Merger {
             Ok(false)
         })?;
         (merger.next_offset, merger.committed_offset) = (next_offset, next_offset);
+        merger.metadata.recent = recent;
         Ok(merger)
     }
 
@@ -203,7 +207,9 @@ impl Merger {
         self.bytes_since_snapshot += bytes.len();
         match PartsMessage::decode(bytes).ok_or_else(|| foreign_message_error(partition, offset))? {
             PartsMessage::Part(part) => {
-                let merge_result = if self.engine.is_closed(part) {
+                let is_late = self.engine.is_closed(part);
+                self.metadata.recent.count(is_late, false);
+                let merge_result = if is_late {
                     self.engine.merge_partial(part, late)
                 } else {
                     self.engine.merge_partial(part, sink)

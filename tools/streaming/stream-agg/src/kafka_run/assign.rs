@@ -9,7 +9,7 @@ use kafka::{CommittedOffset, Consumer, TopicPartition};
 use serde::Deserialize;
 
 use super::input_order::InputOrder;
-use super::source::{Source, SourceMetadata, now_ms};
+use super::source::{Activity, Source, SourceMetadata, now_ms};
 use super::{Processor, Task};
 use crate::merge::{self, Merger, MergerMetadata};
 use crate::stage::Stage;
@@ -220,6 +220,7 @@ impl Processor<'_> {
             is_at_eof: false,
             last_message_ms: if metadata.last_message_ms > 0 { metadata.last_message_ms } else { now_ms() },
             has_new_messages: false,
+            activity: if metadata.is_idle { Activity::Idle } else { Activity::Active },
             last_status: Vec::new(),
             is_finished: metadata.is_finished,
             history: VecDeque::new(),

@@ -85,18 +85,16 @@ impl Processor<'_> {
     /// Whether no work remains after a commit.
     pub(super) fn is_done(&self) -> bool {
         let are_windows_closed = || self.mergers.values().all(|merger| merger.is_finished(&self.job.plan));
-        self.are_parts_read() && (!self.topics.should_flush || are_windows_closed())
+        !self.is_watermark_held
+            && self.are_parts_read()
+            && (!self.topics.should_flush || are_windows_closed())
     }
 
     /// Whether the other members have read their partitions, and this member has read the parts that they
     /// wrote. If a member dies, the group reassigns its partitions.
     pub(super) fn are_others_done(&mut self, consumer: &Consumer) -> cli::Result<bool> {
         let context = "reading the group's offsets";
-        let other_inputs = self
-            .input_partitions
-            .iter()
-            .filter(|partition| self.find_source(&partition.topic, partition.partition).is_none());
-        let mut unassigned_partitions: Vec<_> = other_inputs.cloned().collect();
+        let mut unassigned_partitions = self.other_inputs();
         let parts_partitions: Vec<_> = (0..self.parts_partition_count)
             .map(|number| TopicPartition::new(&self.parts_topic, number))
             .collect();

@@ -31,6 +31,9 @@ pub(super) struct SourceMetadata {
     #[serde(default)]
     #[serde(rename = "heard_ms")]
     pub(super) last_message_ms: u64,
+    /// Whether the mergers take the partition for idle.
+    #[serde(default, rename = "idle")]
+    pub(super) is_idle: bool,
     /// The topic that gave out the offset; unknown in the metadata of earlier releases.
     #[serde(default)]
     pub(super) topic: TopicIdentity,
@@ -41,6 +44,17 @@ pub(super) struct SourceMetadata {
     pub(super) order: InputOrder,
     #[serde(default)]
     pub(super) recent: RecentRows,
+}
+
+/// What the mergers know about a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    /// They wait for it.
+    Active,
+    /// They do not wait for it.
+    Idle,
+    /// They take it for idle, but it has new messages.
+    Resuming,
 }
 
 /// An input partition that is assigned to this member.
@@ -58,6 +72,7 @@ pub(super) struct Source {
     pub(super) last_message_ms: u64,
     /// Whether a message has arrived since `last_message_ms` was updated.
     pub(super) has_new_messages: bool,
+    pub(super) activity: Activity,
     /// The status messages last sent to the mergers.
     pub(super) last_status: Vec<PartsMessage<'static>>,
     pub(super) is_finished: bool,
@@ -96,6 +111,24 @@ impl Source {
         let idle_notice =
             (self.is_at_eof && self.is_silent(idle)).then_some(PartsMessage::Idle(self.global_index));
         event_time.into_iter().chain(idle_notice).collect()
+    }
+
+    /// Returns the status messages while the watermark is held. They can only make the mergers wait for the source.
+    pub(super) fn holding_messages(&self) -> Vec<PartsMessage<'static>> {
+        if self.activity == Activity::Resuming {
+            vec![PartsMessage::EventTime(self.global_index, i64::MIN)]
+        } else {
+            self.last_status.clone()
+        }
+    }
+
+    /// Records that the mergers get these status messages.
+    pub(super) fn set_status(&mut self, status: Vec<PartsMessage<'static>>) {
+        if let Some(last) = status.last() {
+            self.activity =
+                if matches!(last, PartsMessage::Idle(_)) { Activity::Idle } else { Activity::Active };
+        }
+        self.last_status = status;
     }
 
     /// Records a commit in the history, and returns the metadata to commit with the offset.
@@ -159,6 +192,7 @@ mod tests {
             is_at_eof: true,
             last_message_ms: now_ms(),
             has_new_messages: false,
+            activity: Activity::Active,
             last_status: Vec::new(),
             is_finished: false,
             history: VecDeque::new(),
