@@ -124,3 +124,10 @@ wait "$receiver" || status=$?
 [ "$status" = 1 ] || fail "status $status, though entries are missing"
 assert_stderr 'No space left on device'
 proved "with a full disk, Zabbix's entries are lost but the records are still printed"
+
+start_receiver --metrics /dev/full
+within 20 grep -q 'writing metrics' "$ERR"
+snmptrap -v2c -c public "$address" 7 $LINK_DOWN
+within 20 has_records 'true' 1
+kill -KILL "$receiver"
+proved "it goes on while the disk of its metrics is full"

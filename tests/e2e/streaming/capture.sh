@@ -106,6 +106,15 @@ assert_failing 'slot-size database'
 postgres_do pg -c "SELECT pg_terminate_backend($(is_open))" >/dev/null
 proved "a slot that retains too much raises an alarm"
 
+job db-capture run --pipeline pipeline.yaml --metrics /dev/full 2>source.log && services=("$JOB")
+job warehouse-load apply --pipeline pipeline.yaml --step warehouse --metrics /dev/full 2>sink.log && services+=("$JOB")
+for name in source sink; do within 60 grep -q 'writing metrics' $name.log; done
+pg 'INSERT INTO empty VALUES (1000)'
+has_new_row() { warehouse 'SELECT id FROM empty' | grep -qx 1000; }
+within 60 has_new_row
+for service in "${services[@]}"; do end_job "$service"; done
+proved "services go on while the disk of their metrics is full"
+
 keep_writing() { while [ ! -e written ]; do pg 'INSERT INTO empty SELECT coalesce(max(id), 1000) + 1 FROM empty; UPDATE added SET n = random() * 99 WHERE number % 999 = 0'; done; }
 job keep_writing && writer=$JOB
 for name in db-capture lake-sink warehouse-load; do

@@ -436,9 +436,10 @@ impl Follower<'_> {
             .put(&Entry::Sink(self.options.sink.name().to_owned(), SinkState { heartbeat, copies }))?;
         self.writer.commit()?;
         self.reported_at = Instant::now();
-        self.options.metrics.write(&[
+        let written = self.options.metrics.write(&[
             ("capture_sink_in_total", "Messages read.", self.message_count as f64),
             ("capture_sink_rejected_total", "Rows rejected since the last snapshots.", rejected as f64),
-        ])
+        ]);
+        if is_finished { written } else { written.or_else(cli::skip_metrics) }
     }
 }

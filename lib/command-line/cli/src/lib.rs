@@ -78,7 +78,7 @@ pub use host::host_name;
 pub use humantime::format_rfc3339_millis as rfc3339;
 pub use input::{Input, Records};
 pub use message::{info, verbose, warn, warn_finding, warn_missing_fields, warn_with_hint};
-pub use metrics::{MetricFamily, MetricsArgs};
+pub use metrics::{MetricFamily, MetricsArgs, skip_metrics};
 pub use out::Out;
 pub use progress::Progress;
 pub use reject_args::RejectArgs;

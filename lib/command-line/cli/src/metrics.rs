@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::{Context, Result};
+use fault::FaultKind;
+
+use crate::{Context, Error, Result};
 
 /// Renamed metrics, as (name, former name). Both are written, since dashboards and alerts use the former.
 const METRIC_ALIASES: &[(&str, &str)] = &[
@@ -80,9 +82,28 @@ impl MetricsArgs {
     }
 }
 
+/// Handles a failed periodic write of metrics. A full disk only gets a warning, since the command's work may need no disk.
+///
+/// # Errors
+/// Returns an error that no retry can resolve, such as a wrong path.
+pub fn skip_metrics(error: Error) -> Result<()> {
+    if error.kind() == FaultKind::Invalid {
+        return Err(error);
+    }
+    crate::warn(error.to_string());
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_periodic_write_outlasts_a_full_disk_but_not_a_wrong_path() {
+        let write = |path: &str| MetricsArgs { file: Some(path.into()) }.write(&[("up", "Up.", 1.0)]);
+        assert!(skip_metrics(write("/dev/full").unwrap_err()).is_ok());
+        assert!(skip_metrics(write("/dev/full/metrics").unwrap_err()).is_err());
+    }
 
     #[test]
     fn writes_a_renamed_metric_under_both_names() {

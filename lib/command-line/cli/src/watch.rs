@@ -74,8 +74,9 @@ impl WatchArgs {
             let ctx = RunContext { deadline: started_at + *self.timeout, stop: Arc::clone(&stop) };
             let check_result = check(&ctx, out);
             counts.record(&check_result);
-            self.write_metrics(&counts)?;
-            let Some(every) = self.every else { return check_result };
+            let written = self.write_metrics(&counts);
+            let Some(every) = self.every else { return written.and(check_result) };
+            written.or_else(crate::skip_metrics)?;
             match check_result {
                 _ if stop.is_requested() || out.is_closed() => return Ok(Answer::Yes),
                 Err(error) if error.kind() == FaultKind::Invalid => return Err(error),

@@ -94,7 +94,7 @@ impl<'a> Scheduler<'a> {
         let is_due = |last: Option<Instant>, interval| last.is_none_or(|last| last.elapsed() >= interval);
         if is_due(self.status_checked_at, STATUS_INTERVAL) {
             self.detect_interrupted()?;
-            self.write_metrics(counters)?;
+            self.write_metrics(counters).unwrap_or_else(|error| cli::warn(error.to_string()));
             self.status_checked_at = Some(Instant::now());
         }
         if is_due(

@@ -146,7 +146,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         outputs.counts.lost = listeners.report_drops();
         if metrics_written_at.elapsed() >= METRICS_INTERVAL {
             metrics_written_at = Instant::now();
-            outputs.counts.write(&args.metrics)?;
+            outputs.counts.write(&args.metrics).or_else(cli::skip_metrics)?;
         }
     }
     limiter.finish();

@@ -291,9 +291,11 @@ impl<'a> Run<'a> {
         if is_finished {
             self.save_source()?;
         }
-        Ok(self.args.metrics.write(&[
+        let written = self.args.metrics.write(&[
             ("db_capture_out_total", "Rows and changes published.", self.published_rows as f64),
             ("db_capture_rejected_total", "Rows rejected.", self.rejected_rows as f64),
-        ])?)
+        ]);
+        let written = if is_finished { written } else { written.or_else(cli::skip_metrics) };
+        Ok(written?)
     }
 }
