@@ -81,6 +81,18 @@ fn condition<'a>(conditions: &'a [Condition], kind: &str, status: &str) -> Optio
     conditions.iter().find(|condition| condition.kind == kind && condition.status == status)
 }
 
+/// Prefers a label to the job's name, since a cron job deletes a failed run when the next one fails.
+fn logs_command(job: &ObjectMeta) -> String {
+    const LABEL: &str = "app.kubernetes.io/name";
+    // A job has this label if it got its labels from its pods' template.
+    let has_pod_labels = job.labels.contains_key("batch.kubernetes.io/job-name");
+    let pods = match job.labels.get(LABEL) {
+        Some(name) if has_pod_labels => format!("--prefix -l {LABEL}={name}"),
+        _ => format!("job/{}", job.name),
+    };
+    format!("kubectl -n {} logs --tail 30 {pods}", job.namespace)
+}
+
 /// Of a cron job, only the last run that has ended counts. The job of a successful one may have been deleted.
 pub(super) fn check_jobs(jobs: &[Job], cron_jobs: &[Object<Runs>], now: SystemTime) -> Vec<Finding> {
     let last_successes: BTreeMap<_, _> = cron_jobs
@@ -97,7 +109,7 @@ pub(super) fn check_jobs(jobs: &[Job], cron_jobs: &[Object<Runs>], now: SystemTi
         if failed.or(complete).is_some() {
             let is_outdated =
                 last_successes.get(&job_target(job)).is_some_and(|time| **time > job.status.start_time);
-            last_failures.insert(job_target(job), failed.filter(|_| !is_outdated));
+            last_failures.insert(job_target(job), failed.filter(|_| !is_outdated).map(|cause| (job, cause)));
         } else if job.status.active > 0 && started_at + Duration::from_hours(MAX_JOB_HOURS) < now {
             findings.push(warning(
                 "job-running",
@@ -106,8 +118,10 @@ pub(super) fn check_jobs(jobs: &[Job], cron_jobs: &[Object<Runs>], now: SystemTi
             ));
         }
     }
-    let report = |(target, cause): (String, Option<&Condition>)| {
-        Some(warning("job-failed", &target, format!("it has failed: {:.300}", cause?.message)))
+    let report = |(target, failed): (String, Option<(&Job, &Condition)>)| {
+        let (job, cause) = failed?;
+        let why = format!("it has failed: {:.300}", cause.message);
+        Some(Finding { fix: Some(logs_command(&job.metadata)), ..warning("job-failed", &target, why) })
     };
     findings.extend(last_failures.into_iter().filter_map(report));
     findings

@@ -70,6 +70,19 @@ fn a_failed_run_counts_until_a_later_one_succeeds() {
 }
 
 #[test]
+fn a_failed_job_names_the_logs_of_its_pods() {
+    let fix = |labels| {
+        let metadata = json!({"namespace": "shop", "name": "bill-7", "labels": labels});
+        let job =
+            json!({"metadata": metadata, "status": {"conditions": [{"type": "Failed", "status": "True"}]}});
+        objects::check_jobs(&[from_value(job).unwrap()], &[], std::time::UNIX_EPOCH).remove(0).fix.unwrap()
+    };
+    assert_eq!(fix(json!({"app.kubernetes.io/name": "bill"})), "kubectl -n shop logs --tail 30 job/bill-7");
+    let inherited = json!({"app.kubernetes.io/name": "bill", "batch.kubernetes.io/job-name": "bill-7"});
+    assert!(fix(inherited).ends_with(" -l app.kubernetes.io/name=bill"));
+}
+
+#[test]
 fn an_autoscaler_at_its_maximum_warns_and_one_at_its_minimum_does_not() {
     let is_reported = |reason| {
         let status = json!({"conditions": [{"type": "ScalingLimited", "status": "True", "reason": reason}]});
