@@ -79,6 +79,8 @@ fn exporter(site: &Site, step: &Step) -> [Value; 2] {
     pod["metadata"]["annotations"] =
         json!({"prometheus.io/scrape": "true", "prometheus.io/port": METRICS_PORT.to_string()});
     let container = &mut pod["spec"]["containers"][0];
+    // Each check has new threads, which would otherwise leave freed memory in ever more arenas.
+    container["env"] = json!([{"name": "MALLOC_ARENA_MAX", "value": "1"}]);
     container["ports"] = json!([{"name": "metrics", "containerPort": METRICS_PORT}]);
     for probe in ["readinessProbe", "livenessProbe"] {
         container[probe] = json!({"httpGet": {"path": "/metrics", "port": "metrics"}, "timeoutSeconds": 10});
