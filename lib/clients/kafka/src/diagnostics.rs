@@ -147,12 +147,12 @@ fn simplify_reason(reason: &str) -> String {
     // librdkafka has this hint too, but misses the case: it searches its format string instead of the
     // formatted text.
     if reason.contains("Disconnected") && reason.contains("in state APIVERSION_QUERY") {
-        return "the broker closes the connection at once: it may require TLS or a password, see security.protocol"
+        return "the broker closes the connection at once: it is down behind a balancer, or it may require TLS or a password, see security.protocol"
             .to_owned();
     }
     // librdkafka's wording depends on whether it was reading or writing.
     if reason.contains("Disconnected") && reason.contains("in state SSL_HANDSHAKE") {
-        return "TLS handshake: the broker closes the connection: it may not use TLS on this port, see security.protocol"
+        return "TLS handshake: the broker closes the connection: it is down behind a balancer, or it may not use TLS on this port, see security.protocol"
             .to_owned();
     }
     let reason = reason.split_once(" (after ").map_or(reason, |(text, _)| text);
