@@ -45,6 +45,11 @@ class Verdicts(unittest.TestCase):
         self.assertEqual(problems("alarms", mails=mails), 1)
         self.assertEqual(problems("alarms", mails=[*mails, mail(1100, "Problem: w1 is not ready")]), 0)
 
+    def test_a_step_that_was_already_down_is_no_message_about_kafka(self):
+        faults = ["1000 break kafka ", "1600 mend kafka "]
+        for time, expected in [(900, 1), (1100, 0)]:
+            self.assertEqual(problems("alarms", faults=faults, mails=[mail(time, "Problem: shop/shop-copy is down")]), expected)
+
     def test_each_figure_is_limited(self):
         before, after = ([json.dumps({f"{kind}: w1": value for kind in verdict.GROWTH_LIMITS})] for value in (9000, 18000))
         self.assertEqual(problems("growth", footprint_before=before, footprint_after=after), 4)

@@ -125,9 +125,17 @@ class Soak:
                 start, longest = outage.end, max(longest, outage.start - start)
         return max(longest, fault.end - start)
 
+    def message_about(self, fault: Fault) -> Mail | None:
+        """Prefers a new problem to an open one. A step that was already down says nothing about the pipeline's servers."""
+        subject, deadline = SUBJECTS[fault.kind].format(host=fault.host), fault.end + 60
+        for mail in self.mails:
+            if fault.start <= mail.time <= deadline and re.match(f"Problem: .*{subject}", mail.subject):
+                return mail
+        return self.first_problem("check-health" if subject == "shop/" else subject, fault.start, deadline)
+
     def alarms(self) -> Iterator[str]:
         for fault in self.faults:
-            mail = self.first_problem(SUBJECTS[fault.kind].format(host=fault.host), fault.start, fault.end + 60)
+            mail = self.message_about(fault)
             result = f"after {mail.time - fault.start:.0f} s: {mail.subject}" if mail else "no message"
             print(f"{clock(fault.start)} {fault} for {fault.end - fault.start:.0f} s; {result}")
             if not mail and self.watched_seconds(fault) > alarm_seconds(fault.kind):
