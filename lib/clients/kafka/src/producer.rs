@@ -522,6 +522,12 @@ impl Producer {
     pub fn commit(&self) -> Result<()> {
         self.flush()?;
         let commit_result = self.end_transaction(BaseProducer::commit_transaction, Instant::now(), || ())?;
+        // During a takeover, a broker can refuse the commit without a reason. Its response to an abort has one.
+        let has_no_reason =
+            commit_result.as_ref().is_err_and(|error| error.rdkafka_error_code() == Some(Code::Unknown));
+        if has_no_reason && self.abort() == Err(Error::Fenced) {
+            return Err(Error::Fenced);
+        }
         self.convert_txn_result(commit_result).map(|()| self.txn_started_at.set(None))
     }
 
@@ -637,6 +643,23 @@ mod tests {
             assert!(Instant::now() < deadline, "the failure was not reported");
             thread::sleep(Duration::from_millis(10));
         }
+    }
+
+    #[test]
+    fn finds_a_takeover_behind_an_unknown_error() {
+        use RDKafkaRespErr::{RD_KAFKA_RESP_ERR_PRODUCER_FENCED, RD_KAFKA_RESP_ERR_UNKNOWN};
+        let commit = |responses: &[RDKafkaRespErr]| {
+            let brokers = MockCluster::new(1).unwrap();
+            brokers.create_topic("V", 8, 1).unwrap();
+            let connection = Connection::new(&[brokers.bootstrap_servers()]);
+            let producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
+            producer.init_transactions().unwrap();
+            send_to_all_partitions(&producer);
+            brokers.request_errors(RDKafkaApiKey::EndTxn, responses);
+            producer.commit().unwrap_err()
+        };
+        assert_eq!(commit(&[RD_KAFKA_RESP_ERR_UNKNOWN, RD_KAFKA_RESP_ERR_PRODUCER_FENCED]), Error::Fenced);
+        assert_ne!(commit(&[RD_KAFKA_RESP_ERR_UNKNOWN]), Error::Fenced);
     }
 
     /// Returns a producer to a slow broker, with one request in flight and others queued behind it.
