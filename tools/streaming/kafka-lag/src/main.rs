@@ -67,7 +67,7 @@
 //! `kafka_lag_messages`, `kafka_lag_age_seconds`, `kafka_lag_freshness_seconds` and
 //! `kafka_lag_offsets_total`, whose rate is the throughput of a topic.
 //!
-//! Each check connects anew, and the Kafka library leaks 216 bytes for each client: 9 MB a day for five groups
+//! Each check connects again, and the Kafka library leaks 216 bytes for each client: 9 MB a day for five groups
 //! that are checked every 30 s. Give an exporter a memory limit and a supervisor, as the pod of dag-render(1) has.
 //!
 //! # Exit status
