@@ -14,6 +14,7 @@
 
 mod processes;
 mod reload;
+mod returning;
 mod server_states;
 mod servers;
 mod sessions;
@@ -21,6 +22,7 @@ mod socket;
 
 pub use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 pub use processes::parse as parse_processes;
+pub use returning::LISTENER_BACKEND_PREFIX;
 pub use server_states::{ServerState, parse as parse_server_states};
 pub use servers::{parse as parse_servers, parse_statistics};
 pub use sessions::{Session, parse as parse_sessions};

@@ -8,7 +8,7 @@
 //! ```
 
 use crate::socket::first_line;
-use crate::{AdminState, Error};
+use crate::{AdminState, Error, returning};
 
 /// `srv_op_state` of a server that is warming up, and of one that is fully up (management guide, 9.3).
 const UP_STATES: [u8; 2] = [1, 2];
@@ -26,6 +26,8 @@ pub struct ServerState {
     pub server: String,
     /// The server's number in its backend.
     pub id: u32,
+    /// The number of the backup server that stands in for it after an outage.
+    pub backup_id: Option<u32>,
     /// Whether its health checks pass.
     pub is_up: bool,
     /// The state that an administrator has set.
@@ -41,7 +43,10 @@ pub fn parse(response: &str) -> Result<Vec<ServerState>, Error> {
     if lines.next() != Some("1") {
         return Err(Error::InvalidResponse(first_line(response)));
     }
-    lines.map(|line| parse_row(line).ok_or_else(|| Error::InvalidResponse(first_line(line)))).collect()
+    let rows = lines.map(|line| parse_row(line).ok_or_else(|| Error::InvalidResponse(first_line(line))));
+    let mut states = rows.collect::<Result<_, _>>()?;
+    returning::merge_states(&mut states);
+    Ok(states)
 }
 
 fn parse_row(line: &str) -> Option<ServerState> {
@@ -57,6 +62,7 @@ fn parse_row(line: &str) -> Option<ServerState> {
         backend: backend.to_owned(),
         server: server.to_owned(),
         id: id.parse().ok()?,
+        backup_id: None,
         is_up,
         admin,
     })

@@ -15,8 +15,8 @@ use std::collections::HashMap;
 
 use load_balancing_records::{LbServer, ServerStatus};
 
-use crate::Error;
 use crate::socket::first_line;
+use crate::{Error, returning};
 
 /// Parses the response to `show stat BACKEND 4 -1 typed`.
 ///
@@ -42,6 +42,7 @@ pub fn parse(response: &str) -> Result<Vec<LbServer>, Error> {
     if current_object.is_some_and(is_server) {
         servers.push(server_from_fields(&stat_fields).ok_or_else(malformed_response_error)?);
     }
+    returning::merge_servers(&mut servers);
     Ok(servers)
 }
 

@@ -110,8 +110,10 @@ impl Socket {
     /// As [`Socket::servers`].
     pub fn server(&self, state: &ServerState, deadline: Instant) -> Result<Option<LbServer>, Error> {
         validate_name(&state.backend)?;
-        let response =
-            self.execute(&format!("show stat {} 4 {} typed", state.backend, state.id), deadline)?;
+        let mut response = String::new();
+        for id in std::iter::once(state.id).chain(state.backup_id) {
+            response += &self.execute(&format!("show stat {} 4 {id} typed", state.backend), deadline)?;
+        }
         Ok(servers::parse(&response)?.into_iter().find(|server| server.server == state.server))
     }
 
@@ -136,7 +138,13 @@ impl Socket {
     ) -> Result<(), Error> {
         validate_name(backend)?;
         validate_name(server)?;
-        self.execute_silent(&format!("set server {backend}/{server} state {state}"), deadline)
+        let set =
+            |name: &str| self.execute_silent(&format!("set server {backend}/{name} state {state}"), deadline);
+        // The backup comes first: callers read the server's state, so they repeat an interrupted change.
+        match crate::returning::backup_name(backend, server).map(|name| set(&name)) {
+            None | Some(Ok(()) | Err(Error::Rejected(_))) => set(server),
+            Some(error) => error,
+        }
     }
 
     /// Returns the states of all servers, in configuration order.

@@ -27,9 +27,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum timeout for a request, even if the step's deadline is closer.
 const MIN_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The start of the backend names that lb-render gives to listeners.
-const LISTENER_BACKEND_PREFIX: &str = "workers-";
-
 /// Options for reloading the daemons and verifying the service.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Service {
@@ -243,7 +240,11 @@ fn count_servers_up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String,
     // A line such as `B.3.0.0.pxname.1:KNS:str:web` has the ID. A name could be a frontend's as well.
     let id_unless_listener = |line: &str| {
         let name = line.split_once(".pxname.")?.1.splitn(4, ':').nth(3)?;
-        line.split('.').nth(1)?.parse::<u32>().ok().filter(|_| !name.starts_with(LISTENER_BACKEND_PREFIX))
+        line.split('.')
+            .nth(1)?
+            .parse::<u32>()
+            .ok()
+            .filter(|_| !name.starts_with(haproxy::LISTENER_BACKEND_PREFIX))
     };
     let mut servers = Vec::new();
     for id in backends.lines().filter_map(id_unless_listener) {

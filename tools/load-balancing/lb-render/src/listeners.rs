@@ -20,7 +20,8 @@ pub(crate) struct ListenerSetup {
     allow: Vec<cidr::Cidr>,
     proxy_protocol: bool,
     health_check_port: Option<u16>,
-    has_http_check: bool,
+    /// Whether it leads to the add-on traefik, with `cluster.failover: fast`.
+    is_fast_ingress: bool,
     check_interval_s: usize,
     servers: Vec<Server>,
 }
@@ -38,15 +39,17 @@ impl ListenerSetup {
             platform.with_role(Role::Worker).map(server_for).collect::<Result<Vec<_>, SetupError>>()?;
         let is_traefik =
             |known: &Listener| known.port == listener.port && ["http", "https"].contains(&&*known.name);
+        let is_fast_ingress =
+            platform.cluster.failover == Failover::Fast && platform.addon_listeners().iter().any(is_traefik);
+        let checks = servers.len() * if is_fast_ingress { 2 } else { 1 };
         Ok(Self {
             name: listener.name.clone(),
             binds: platform.network.vips.iter().map(|vip| SocketAddr::new(*vip, listener.port)).collect(),
             allow: listener.allow.clone(),
             proxy_protocol: listener.proxy_protocol,
             health_check_port: listener.health_check_node_port,
-            has_http_check: platform.cluster.failover == Failover::Fast
-                && platform.addon_listeners().iter().any(is_traefik),
-            check_interval_s: servers.len().div_ceil(MAX_CHECK_RATE).max(MIN_CHECK_INTERVAL_S),
+            is_fast_ingress,
+            check_interval_s: checks.div_ceil(MAX_CHECK_RATE).max(MIN_CHECK_INTERVAL_S),
             servers,
         })
     }

@@ -81,8 +81,12 @@
 //!
 //! haproxy connects to each node port every 2 s, and less often beyond 400 workers. With
 //! `health_check_node_port` it requests `/healthz` there instead. A listener without a
-//! healthy worker does not move the virtual addresses. With `cluster.failover: fast`, the
-//! add-on traefik must also answer `OPTIONS *`.
+//! healthy worker does not move the virtual addresses.
+//!
+//! With `cluster.failover: fast`, the add-on traefik must also answer `OPTIONS *`. After an
+//! outage it may not yet know which pods are gone, so for 70 s its worker gets requests only
+//! if no other is available. For that, each worker has a backup server `HOST:returning`, and
+//! the checks slow down beyond 200 workers. lb-stats and node-roll treat the two as one.
 //!
 //! A balancer that reaches no API server keeps the addresses while a listener has a healthy
 //! worker, unless another balancer serves the API. The prediction `api-down` is for this case.

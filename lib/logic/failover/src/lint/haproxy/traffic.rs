@@ -53,7 +53,9 @@ pub(super) fn lint_servers(proxy: &Proxy, report: &mut Report) {
     let mut first_names = HashMap::new();
     for server in proxy.enabled_servers().filter(|server| server.keyword() == "server") {
         let first_name = *first_names.entry(server.word(2)).or_insert(server.word(1));
-        if first_name != server.word(1) {
+        let is_its_backup = proxy.server_has(server, "backup")
+            && server.word(1).strip_suffix(":returning") == Some(first_name);
+        if first_name != server.word(1) && !is_its_backup {
             let current_setting = format!("{}, as {first_name}", server.word(2));
             report.add_finding(&rules::SERVER_TWICE, Some(server.number), current_setting);
         }
