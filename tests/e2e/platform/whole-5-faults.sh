@@ -24,6 +24,11 @@ cat "$OUT"
 [ "$(grep -c ' ok$' "$OUT") $(grep -cE '^w[12] .* of [0-9]+( +[0-9]+ s){3} +ok$' "$OUT")" = "7 2" ] || fail "a turn or a time is missing"
 proved "each host is cut off in turn; the workers leave their Services, and their pods are replaced"
 
+roll_out="sleep 1 && retry -- '$KUBERNETES/bin/kubectl' --kubeconfig admin.conf --request-timeout 5s -n shop rollout restart deployment/basket"
+expect 0 lab_drill "cut {node} && $roll_out" 'mend {node}' --host={cp1,cp2,cp3} --duration 45s
+expect 0 lab_drill "cut {node} && sleep 25 && $roll_out" 'mend {node}' --host w1 --duration 120s
+proved "Traefik does not forward to the pods that a rollout replaces while a host is cut off"
+
 is_cut_off() { ! hosts exec lb1 ping -c 1 -W 2 10.77.0.31 >/dev/null; }
 ha-drill hosts --kubeconfig admin.conf --host w1 --duration 15s platform.yaml &
 drill_pid=$!

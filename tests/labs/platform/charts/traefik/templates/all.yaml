@@ -42,6 +42,7 @@ spec:
       containers:
         - name: traefik
           image: docker.io/traefik:lab
+          env: {{ toJson .Values.env }}
           resources: {{ toJson .Values.resources }}
           readinessProbe:
             httpGet: {path: {{ .Values.deployment.readinessPath | default "/ping" }}, port: 8080}

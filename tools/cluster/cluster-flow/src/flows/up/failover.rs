@@ -37,7 +37,10 @@ const READINESS_CONFLICTS: [&str; 18] = [
 /// Completes the values of the add-on `name`. Those that it has stay.
 pub(super) fn add_values(values: &mut Value, name: &str, platform: &Platform) {
     match name {
-        "traefik" => add_traefik_values(values),
+        "traefik" => {
+            add_traefik_values(values);
+            watch_through_balancers(values, platform);
+        }
         "argocd" => add_defaults(values, argocd(platform)),
         "local-path" => add_defaults(values, requests("10m", "32Mi")),
         "metallb" => add_defaults(values, json!({"controller": requests("10m", "64Mi")})),
@@ -98,6 +101,32 @@ fn add_traefik_values(values: &mut Value) {
         }
     }
     add_readiness_route(values);
+}
+
+/// A watch on a dead control plane stays silent for 45 s, in which a rollout can replace every pod that Traefik knows.
+/// The balancers close such a connection, and Traefik's pings reveal a dead balancer.
+fn watch_through_balancers(values: &mut Value, platform: &Platform) {
+    let network = &platform.network;
+    let vip = network.vips.iter().find(|vip| vip.is_ipv4() == network.service_cidr.is_some());
+    let Some(vip) = vip.filter(|_| platform.has_balancers()) else { return };
+    let affects_connection = |name: &str| {
+        ["KUBERNETES_SERVICE_", "HTTP2_", "HTTPS_PROXY"]
+            .iter()
+            .any(|prefix| name.to_uppercase().starts_with(prefix))
+    };
+    let mut own_names =
+        values["env"].as_array().into_iter().flatten().filter_map(|entry| entry["name"].as_str());
+    if own_names.any(affects_connection) {
+        return cli::warn("add-on traefik: with your env, it may miss a rollout when a control plane dies");
+    }
+    add_defaults(values, json!({"env": []}));
+    for (name, value) in [
+        ("KUBERNETES_SERVICE_HOST", vip.to_string()),
+        ("KUBERNETES_SERVICE_PORT", platform.balanced_port().to_string()),
+        ("HTTP2_READ_IDLE_TIMEOUT_SECONDS", "2".into()),
+    ] {
+        append(values, "/env", json!({"name": name, "value": value}));
+    }
 }
 
 /// Traefik's /ping succeeds before it has read any Ingress. On a booting node, where kube-proxy may start later, it
@@ -188,6 +217,19 @@ mod tests {
             add_traefik_values(&mut values);
             assert_eq!(values["deployment"]["readinessPath"], path);
             assert_eq!(values["extraObjects"][0]["spec"]["rules"][0]["http"]["paths"][0]["path"], path);
+        }
+    }
+
+    #[test]
+    fn the_watch_uses_the_virtual_address_unless_a_proxy_would_get_it() {
+        let example = include_str!(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../tests/fixtures/examples/platform.yaml"
+        ));
+        for (own, address) in [("TZ", json!("10.77.0.100")), ("https_proxy", Value::Null)] {
+            let mut values = json!({"env": [{"name": own}]});
+            watch_through_balancers(&mut values, &platform::parse(example).unwrap());
+            assert_eq!((&values["env"][0]["name"], &values["env"][1]["value"]), (&json!(own), &address));
         }
     }
 
