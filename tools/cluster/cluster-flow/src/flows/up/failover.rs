@@ -116,8 +116,11 @@ fn watch_through_balancers(values: &mut Value, platform: &Platform) {
     };
     let mut own_names =
         values["env"].as_array().into_iter().flatten().filter_map(|entry| entry["name"].as_str());
-    if own_names.any(affects_connection) {
-        return cli::warn("add-on traefik: with your env, it may miss a rollout when a control plane dies");
+    if let Some(name) = own_names.find(|name| affects_connection(name)) {
+        return cli::warn_with_hint(
+            format!("add-on traefik: values.env sets {name}, so its connection to the API is left to you"),
+            "remove that variable, or Traefik may miss a rollout when a control plane dies",
+        );
     }
     add_defaults(values, json!({"env": []}));
     for (name, value) in [
