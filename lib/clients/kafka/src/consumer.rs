@@ -132,6 +132,8 @@ impl Consumer {
         instance: Option<&str>,
         isolation: Isolation,
     ) -> Result<Self> {
+        #[cfg(target_env = "gnu")]
+        crate::heap::trim_periodically();
         let (client, registration) = create_consumer(connection, Some(group), instance, isolation)?;
         let native_client = client.client().native_client();
         let (queue, fetch_queue) = Queue::consumer(native_client)

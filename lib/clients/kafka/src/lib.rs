@@ -21,6 +21,8 @@ mod connection;
 mod consumer;
 mod diagnostics;
 mod error;
+#[cfg(target_env = "gnu")]
+mod heap;
 mod identity;
 mod login;
 mod native;

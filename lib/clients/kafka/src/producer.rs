@@ -147,6 +147,8 @@ impl Producer {
         transactional_id: Option<&str>,
         max_message_bytes: usize,
     ) -> Result<Self> {
+        #[cfg(target_env = "gnu")]
+        crate::heap::trim_periodically();
         let mut config = connection.config();
         let partitioner = match partitioner {
             Partitioner::Consistent => "consistent_random",
