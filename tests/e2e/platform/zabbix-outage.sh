@@ -1,6 +1,6 @@
 #!/bin/bash
 # While Zabbix is away, `bareplane monitor` on a control plane sends one mail and calls the webhook once.
-# tests/soak has the end of such an outage. It runs zbx-send.
+# It runs zbx-send, except at the end of the outage; tests/soak has that with a real Zabbix.
 # Weight: 0.5
 # Needs: root, need_mail
 [ -n "${IS_ISOLATED:-}" ] || [ "$EUID" != 0 ] || IS_ISOLATED=yes exec unshare --mount --net "$0"
@@ -9,7 +9,7 @@ uses mail
 { is_root && need_mail; } || skip "root or the mail server is missing"
 trap 'status=$?; jobs -p | xargs -r kill; end_test $status' EXIT
 cd "$WORK" && ip link set lo up
-mount -t tmpfs run /run && mount -t tmpfs state /var/lib
+mount -t tmpfs run /run && mount -t tmpfs -o nr_inodes=50 state /var/lib
 mkdir /run/{upper,work} && mount -t overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work etc /etc
 
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout mail.key -out mail.crt 2>/dev/null
@@ -36,9 +36,9 @@ done
 ! grep -rF 'secret[1]' w1 || fail "a worker has the webhook's URL"
 cp -r cp1/etc/bareplane /etc && install -D /dev/null /var/lib/bareplane/monitor/sent
 
-# assert_totals_after_run MAILS POSTS
+# [STATUS=0] assert_totals_after_run MAILS POSTS
 assert_totals_after_run() {
-  expect 3 bareplane monitor --host cp1 --commands "$BAREPLANE_BIN" /etc/bareplane/agents/platform.json
+  expect "${STATUS:-3}" bareplane monitor --host cp1 --commands "$BAREPLANE_BIN" /etc/bareplane/agents/platform.json
   [ "$(mails mail | wc -l) $(wc -l <posts)" = "$*" ] || fail "expected $1 mails and $2 posts"
 }
 assert_totals_after_run 0 0
@@ -49,8 +49,20 @@ assert_stderr "sending by mail.*certificate"
 proved "a short outage sends nothing, and an untrusted mail server does not stop the webhook"
 
 mv notify-ca.crt /etc/bareplane/agents
+expect 1 touch /var/lib/filler{1..50}
 assert_totals_after_run 1 1
+assert_stderr "recording the outage"
+rm /var/lib/filler*
 assert_totals_after_run 1 1
 mails mail | cat - posts >"$OUT"
 assert_records 'all((.subject | startswith("Problem: Zabbix")) and (.body | contains("127.0.0.1:10051")))'
-proved "the mail is retried, and each channel gets one message"
+proved "the mail is retried, and each channel gets one message, also with a full disk"
+
+# A reboot empties /run.
+rm -r /run/bareplane-zabbix-outage
+printf '#!/bin/sh\ncat >/dev/null\n' >accept && chmod +x accept && mount --bind accept "$BAREPLANE_BIN/zbx-send"
+STATUS=0 assert_totals_after_run 2 2
+STATUS=0 assert_totals_after_run 2 2
+mails mail | cat - posts >"$OUT"
+assert_records 'map(select(.subject | startswith("Resolved: Zabbix"))) | length == 2'
+proved "the end of the outage is reported once, after a reboot too"

@@ -22,7 +22,7 @@ use crate::remote::RemoteArgs;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(40);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const SEND_TIMEOUT: Duration = Duration::from_mins(1);
-const STATE_DIR: &str = "/var/lib/bareplane/monitor";
+pub(super) const STATE_DIR: &str = "/var/lib/bareplane/monitor";
 /// The item by which one host says why another is silent or out of order.
 const EXCUSE_KEY: &str = "bareplane.excuse";
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -11,7 +11,9 @@ use platform::{Mail, Platform};
 use process::RunOptions;
 use serde_json::json;
 
-/// Exists during an outage, with a file for each channel that has been told. A full disk does not affect /run.
+use super::monitor::STATE_DIR;
+
+/// Has the start of an outage. A full disk does not affect /run.
 const OUTAGE_DIR: &str = "/run/bareplane-zabbix-outage";
 const MAIL_SECRET: &str = "/etc/bareplane/agents/notify-mail-secret";
 const WEBHOOK: &str = "/etc/bareplane/agents/notify-webhook";
@@ -35,6 +37,16 @@ impl Channel<'_> {
             Self::Mail(_) => "mail",
             Self::Webhook => "webhook",
         }
+    }
+
+    /// Returns the files that say that this channel has an open problem. The first can be written while the disk is
+    /// full, and the second survives a reboot.
+    fn markers(self) -> [PathBuf; 2] {
+        [OUTAGE_DIR, STATE_DIR].map(|dir| Path::new(dir).join(format!("outage-sent-by-{}", self.name())))
+    }
+
+    fn has_open_problem(self) -> bool {
+        self.markers().iter().any(|marker| marker.exists())
     }
 }
 
@@ -63,12 +75,15 @@ impl Watchdog<'_> {
             "critical: zabbix of {}: {cause}\nnext: bareplane status platform.yaml\nSee zabbix in `man bareplane-alarms`.",
             self.host
         );
-        self.for_each_channel(|channel, marker| {
-            if marker.exists() {
-                return Ok(());
+        self.for_each_channel(|channel| {
+            if !channel.has_open_problem() {
+                self.send(channel, &Message { status: "Problem", title: TITLE, body: &body })?;
             }
-            self.send(channel, &Message { status: "Problem", title: TITLE, body: &body })?;
-            fs::write(marker, "").context(&context)
+            for marker in channel.markers().iter().filter(|marker| !marker.exists()) {
+                files::replace(marker, b"", &files::Attributes::mode(0o644))
+                    .context("recording the outage")?;
+            }
+            Ok(())
         })
     }
 
@@ -76,14 +91,18 @@ impl Watchdog<'_> {
     pub(super) fn report_recovery(&self) -> Result<()> {
         // It does not exist unless the last run failed.
         _ = fs::remove_dir(Path::new(OUTAGE_DIR).join("start"));
-        self.for_each_channel(|channel, marker| {
-            if !marker.exists() {
+        self.for_each_channel(|channel| {
+            if !channel.has_open_problem() {
                 return Ok(());
             }
             let body =
                 "Zabbix accepts the checks again. A failure that began and ended meanwhile is not reported.";
             self.send(channel, &Message { status: "Resolved", title: TITLE, body })?;
-            fs::remove_file(marker).context(format!("writing {OUTAGE_DIR}"))
+            channel
+                .markers()
+                .iter()
+                .try_for_each(|marker| files::remove(marker))
+                .context("recording the recovery")
         })
     }
 
@@ -92,7 +111,7 @@ impl Watchdog<'_> {
             "Test of the alarm for an outage of Zabbix; nothing is wrong",
             "This message has not passed through Zabbix.",
         );
-        self.for_each_channel(|channel, _| {
+        self.for_each_channel(|channel| {
             ["Problem", "Resolved"]
                 .into_iter()
                 .try_for_each(|status| self.send(channel, &Message { status, title, body }))
@@ -100,7 +119,7 @@ impl Watchdog<'_> {
     }
 
     /// One channel's failure does not stop the other.
-    fn for_each_channel(&self, action: impl Fn(Channel, &Path) -> Result<()>) -> Result<()> {
+    fn for_each_channel(&self, action: impl Fn(Channel) -> Result<()>) -> Result<()> {
         let Some(notify) =
             self.platform.monitoring.as_ref().and_then(|monitoring| monitoring.notify.as_ref())
         else {
@@ -108,9 +127,7 @@ impl Watchdog<'_> {
         };
         let channels =
             [notify.mail.as_ref().map(Channel::Mail), notify.webhook.as_ref().map(|_| Channel::Webhook)];
-        let [mail, webhook] = channels.map(|channel| {
-            channel.map_or(Ok(()), |channel| action(channel, &Path::new(OUTAGE_DIR).join(channel.name())))
-        });
+        let [mail, webhook] = channels.map(|channel| channel.map_or(Ok(()), &action));
         mail.and(webhook)
     }
 
