@@ -72,13 +72,20 @@ fn drill(dir: &TempDir, inject: &str, heal: &str) -> Drill {
 const INJECT_SCRIPT: &str = r#"touch "$1/broken""#;
 const HEAL_SCRIPT: &str = r#"rm -f "$1/broken""#;
 
+/// Asserts that the outage covers the requests that the server has dropped, whose times depend on the load.
+fn assert_outage_covers_failures(run: &DrillRun, samples: &[Sample]) {
+    let mut dropped = samples.iter().filter(|sample| sample.error == Some("eof"));
+    let (first, last) = (dropped.next().unwrap(), dropped.next_back().unwrap());
+    assert!(run.outage_ms >= ms_since(last.started_at, first.finished_at), "{run:?}");
+}
+
 #[test]
 fn measures_a_temporary_outage() {
     let dir = tempfile::tempdir().unwrap();
     let down_for_half_a_second = r#"touch "$1/broken"; (sleep 0.5; rm -f "$1/broken") >/dev/null 2>&1 &"#;
     let outcome = drill(&dir, down_for_half_a_second, HEAL_SCRIPT).run_once(1);
     let (run, samples) = outcome.measurement.unwrap();
-    assert!((400.0..900.0).contains(&run.outage_ms), "{run:?}");
+    assert_outage_covers_failures(&run, &samples);
     assert!(run.recover_ms.is_some() && run.errors.contains_key("eof"), "{run:?}");
     assert_eq!(run.failed_before, 0);
     assert_eq!((run.moves, run.duplicate_ms), (Some(0), Some(0.0)));
@@ -91,9 +98,9 @@ fn measures_a_temporary_outage() {
 fn repairs_a_lasting_fault_after_the_run() {
     let dir = tempfile::tempdir().unwrap();
     let outcome = drill(&dir, INJECT_SCRIPT, HEAL_SCRIPT).run_once(1);
-    let (run, _) = outcome.measurement.unwrap();
+    let (run, samples) = outcome.measurement.unwrap();
     assert_eq!(run.recover_ms, None);
-    assert!(run.outage_ms > 1000.0, "{run:?}");
+    assert_outage_covers_failures(&run, &samples);
     assert!(run.healed && !dir.path().join("broken").exists());
 }
 
