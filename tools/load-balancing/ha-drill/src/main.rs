@@ -71,7 +71,8 @@
 //! every second.
 //!
 //! Kubernetes moves no pod back. If a turn leaves all pods of a Deployment on one node,
-//! one of them is evicted, within its disruption budget.
+//! one of them is evicted, within its disruption budget. With `cluster.failover: fast` and
+//! Traefik, a worker's turn ends 70 s after its return, when the balancers use it again.
 //!
 //! # Observing
 //!

@@ -9,7 +9,7 @@ use fault::FaultKind;
 use load_balancing_records::DrillHost;
 use maintenance::identify;
 use maintenance::redundancy::Placement;
-use platform::Host;
+use platform::{Failover, Host, Role};
 use process::StopSignal;
 
 use super::Options;
@@ -26,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const WARM_UP: Duration = Duration::from_secs(2);
 /// The time in which the balancers take a recovered host back.
 const COOL_DOWN: Duration = Duration::from_secs(5);
+/// With fast failover, the time in which a worker that returns is only a backup (lb-render's haproxy.cfg).
+const BACKUP_PERIOD: Duration = Duration::from_secs(70);
 
 pub(super) struct Drill<'a> {
     pub(super) options: &'a Options,
@@ -94,6 +96,9 @@ impl Drill<'_> {
             before,
             node,
             has_endpoints,
+            returns_as_backup: self.site.platform.cluster.failover == Failover::Fast
+                && self.site.platform.built_in_addon("traefik").is_some()
+                && host.has_role(Role::Worker),
             started_at: Instant::now(),
         };
         let is_over = &AtomicBool::new(false);
@@ -138,6 +143,7 @@ struct Turn<'a> {
     /// The host's node; empty if it has none.
     node: String,
     has_endpoints: bool,
+    returns_as_backup: bool,
     started_at: Instant,
 }
 
@@ -185,11 +191,16 @@ impl Turn<'_> {
     fn recover(&self, record: &mut DrillHost) -> cli::Result<()> {
         let drill = self.drill;
         drill.settle(|| drill.site.run_script(&[&record.host], "true", &[]))?;
+        let recovered_at = Instant::now();
         record.recovered_ms =
             Some(duration_ms(self.started_at.elapsed().saturating_sub(self.fault.duration)));
         // The node's taints go a moment after it is ready.
         if !drill.stop.sleep(COOL_DOWN) {
             record.evicted = drill.cluster.spread_again(&self.before, &self.node)?;
+        }
+        // The next turn would leave all requests to an ingress controller that may not know the current pods.
+        if self.returns_as_backup {
+            drill.stop.sleep(BACKUP_PERIOD.saturating_sub(recovered_at.elapsed()));
         }
         drill.settle(|| Ok(()))
     }
