@@ -94,6 +94,16 @@ keep_pod_weights() {
   done 2>/dev/null
 }
 
+# The hosts share two cores, where `Nice` and a pod's requests count only within a host. With a third of a control plane's
+# weight, a worker starves while the control planes take their backups, or while it has all requests and replaces pods.
+raise_worker_weights() {
+  local group
+  for group in /sys/fs/cgroup{/cpu,}/"$CLUSTER_LAB"/w?; do
+    [ ! -e "$group/cpu.shares" ] || echo 4096 >"$group/cpu.shares"
+    [ ! -e "$group/cpu.weight" ] || echo 400 >"$group/cpu.weight"
+  done
+}
+
 resume_platform() {
   local name
   eventually 600 has_restarted

@@ -29,16 +29,6 @@ mend_kafka() { kafka_start "$WORK/kafka" 1; }
 break_database() { postgres_stop "$WORK/pg" immediate; }
 mend_database() { postgres_start "$WORK/pg"; }
 
-# The hosts share two cores, where a backup's `Nice` counts only within its host. With a third of a control plane's
-# weight, the workers would starve while all three take a backup.
-raise_worker_weights() {
-  local group
-  for group in /sys/fs/cgroup{/cpu,}/"$CLUSTER_LAB"/w?; do
-    [ ! -e "$group/cpu.shares" ] || echo 4096 >"$group/cpu.shares"
-    [ ! -e "$group/cpu.weight" ] || echo 400 >"$group/cpu.weight"
-  done
-}
-
 # Applies the document, with a backup every ten minutes.
 prepare_soak() {
   rm -rf "$RESULTS" && mkdir -p "$RESULTS"

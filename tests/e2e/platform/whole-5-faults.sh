@@ -6,6 +6,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses platform platform/faults
 WITHOUT_OBSERVERS=yes platform_lab 2
+raise_worker_weights
 eventually 120 page
 expect 0 kubectl label --dry-run=server --warnings-as-errors namespace shop pod-security.kubernetes.io/enforce=restricted
 
