@@ -96,11 +96,12 @@ keep_pod_weights() {
 
 # The hosts share two cores, where `Nice` and a pod's requests count only within a host. With a third of a control plane's
 # weight, a worker starves while the control planes take their backups, or while it has all requests and replaces pods.
-raise_worker_weights() {
+# set_worker_weights FACTOR: 1 is the default.
+set_worker_weights() {
   local group
   for group in /sys/fs/cgroup{/cpu,}/"$CLUSTER_LAB"/w?; do
-    [ ! -e "$group/cpu.shares" ] || echo 4096 >"$group/cpu.shares"
-    [ ! -e "$group/cpu.weight" ] || echo 400 >"$group/cpu.weight"
+    [ ! -e "$group/cpu.shares" ] || echo $((1024 * $1)) >"$group/cpu.shares"
+    [ ! -e "$group/cpu.weight" ] || echo $((100 * $1)) >"$group/cpu.weight"
   done
 }
 

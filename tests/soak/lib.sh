@@ -33,7 +33,7 @@ mend_database() { postgres_start "$WORK/pg"; }
 prepare_soak() {
   rm -rf "$RESULTS" && mkdir -p "$RESULTS"
   echo "seed $SEED; the records are in $RESULTS"
-  raise_worker_weights
+  set_worker_weights 4
   edit_document '.cluster.backup += {schedule: "*:0/10", keep: 3}'
   expect 0 cluster-up apply platform.yaml
 }

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses platform platform/faults
 WITHOUT_OBSERVERS=yes platform_lab 2
-raise_worker_weights
+set_worker_weights 4
 eventually 120 page
 expect 0 kubectl label --dry-run=server --warnings-as-errors namespace shop pod-security.kubernetes.io/enforce=restricted
 
@@ -57,6 +57,8 @@ with_status() { sed -n "s/ $1\$//p" "$WORK/orders" | sort; }
 unanswered=$(with_status 502 | comm -12 - "$WORK/received" | grep -c lost) || fail "no response was lost"
 proved "of 220 POSTs, $(with_status 200 | wc -l) were confirmed, $unanswered lost their response, and none arrived twice"
 
+# A booting worker would starve the API servers.
+set_worker_weights 1
 expect 0 lab_drill 'ssh {node} reboot' status --host w2 --duration 30s --max-failed 0
 hosts exec w2 journalctl -b -1 -u kubelet --grep 'node is shutting down' >/dev/null || fail "the kubelet has missed the shutdown"
 proved "no request fails when a worker reboots"
