@@ -6,8 +6,8 @@ use std::path::{Component, Path};
 use fault::{FailureReason, Fault};
 use typed_json::{ValueError, parse};
 
-use crate::frame;
 use crate::registry::{Codec, MAX_REFERENCES, Reference, Registry, SchemaText, SchemaType};
+use crate::{frame, protobuf};
 
 /// A valid .avsc or .proto file, with the files that it imports.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ impl SchemaFile {
             Some(Reference { version: *versions.get(name.as_str())?, subject: name.clone(), name })
         };
         let references =
-            || protobuf_json::imports(text).unwrap_or_default().into_iter().filter_map(reference).collect();
+            || protobuf::imports(text).unwrap_or_default().into_iter().filter_map(reference).collect();
         SchemaText {
             schema: text.to_owned(),
             schema_type: is_protobuf.then_some(self.schema_type),
@@ -93,8 +93,8 @@ fn read_imports(
     seen: &mut Vec<String>,
     imports: &mut Vec<(String, String)>,
 ) -> Result<(), FailureReason> {
-    for name in protobuf_json::imports(text).map_err(|error| invalid_file(path, &error))? {
-        if protobuf_json::is_builtin(&name) || seen.contains(&name) {
+    for name in protobuf::imports(text).map_err(|error| invalid_file(path, &error))? {
+        if protobuf::is_builtin(&name) || seen.contains(&name) {
             continue;
         }
         let is_relative = Path::new(&name).components().all(|part| matches!(part, Component::Normal(_)));
@@ -132,7 +132,7 @@ pub enum SchemaSource {
 #[derive(Clone, Debug)]
 enum Writer {
     Avro(avro_json::Schema),
-    Protobuf(protobuf_json::MessageType),
+    Protobuf(protobuf::MessageType),
 }
 
 /// An encoder with a fixed schema. It needs the registry only when it is created.

@@ -10,6 +10,9 @@
 mod decoder;
 mod encoder;
 mod frame;
+#[cfg(minimal_build)]
+#[path = "no_protobuf.rs"]
+mod protobuf;
 mod registry;
 
 use std::fmt;
@@ -18,6 +21,8 @@ pub use decoder::{Decoded, Decoder};
 pub use encoder::{Encoder, SchemaFile, SchemaSource};
 use fault::{FailureReason, Fault, FaultKind};
 pub use frame::is_framed;
+#[cfg(not(minimal_build))]
+use protobuf_json as protobuf;
 pub use registry::Registry;
 
 /// The reason that a message was not decoded.

@@ -10,6 +10,8 @@ use process::{Retry, StopSignal};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::protobuf;
+
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,7 +76,7 @@ struct ErrorBody {
 #[derive(Debug)]
 pub(crate) enum Codec {
     Avro(avro_json::Schema),
-    Protobuf(protobuf_json::Schema),
+    Protobuf(protobuf::Schema),
     Json,
 }
 
@@ -91,7 +93,7 @@ impl Codec {
                 let texts: Vec<&str> = references.map(|(_, text)| text).collect();
                 avro_json::Schema::parse(text, &texts).map(Self::Avro).map_err(|error| error.to_string())
             }
-            SchemaType::Protobuf => protobuf_json::Schema::parse(text, &references.collect::<Vec<_>>())
+            SchemaType::Protobuf => protobuf::Schema::parse(text, &references.collect::<Vec<_>>())
                 .map(Self::Protobuf)
                 .map_err(|error| error.to_string()),
             SchemaType::Json => Ok(Self::Json),
