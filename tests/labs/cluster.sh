@@ -18,8 +18,8 @@ LAB_VIP=10.79.3.100
 # The commands that the flows run. Naming them here also makes the runner repeat a test when one has changed.
 CLUSTER_COMMANDS=(calico-cidr cert-expiry cluster-download cluster-flow cluster-verify etcd-check ha-drill ha-notify
   ha-vipcheck hosts-render inventory kubeadm-init kubeadm-join kubeadm-reconfigure kubeadm-renew kubeadm-restore
-  kubeadm-upgrade lb-apply lb-render lb-stats net-plan node-prep node-replace node-roll node-step repo-setup runtime-config
-  ssh-fan vip-status)
+  kubeadm-upgrade lb-apply lb-render lb-stats net-plan node-agents node-prep node-replace node-roll node-step repo-setup
+  runtime-config ssh-fan vip-status)
 
 cluster() { LAB=$CLUSTER_LAB BAREPLANE_BIN=$BAREPLANE_BIN "$ROOT/tests/labs/cluster-lab" "$@"; }
 hosts() { LAB=$CLUSTER_LAB BAREPLANE_BIN=$BAREPLANE_BIN "$ROOT/tests/labs/hosts-lab" "$@"; }

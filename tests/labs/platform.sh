@@ -12,7 +12,7 @@ uses cluster databases zabbix elastic registry packages maven argocd mail s3 sea
 uses guide-steps platform/images platform/site
 LAB_VIP=10.77.0.100
 [ -z "${CALICO:-}" ] || CALICO_VERSION=$(sed -n 's|.*image: .*/node:||p' "$CALICO/calico.yaml" | sort -u)
-PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render node-agents zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
+PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
   es-setup es-query kibana-objects fluentd-render journal-tail log-tail log-parse kube-enrich efk-ship vulndb-build img-build img-label
   img-sbom img-scan scan-gate img-push img-sign tag-watch chart-push helm-bump argo-app argo-wait rollout-check
   backup-store os-audit os-harden)
