@@ -88,7 +88,10 @@ moto=$S3
 seaweedfs_up "$WORK"
 trap 'status=$?; [ -z "${glue:-}" ] || end_job "$glue" 5; s3_down "$WORK"; s3_down "$WORK/moto"; end_test $status' EXIT
 s3_faults "$WORK" mixed
-for _ in 1 2 3 4 5; do ! ROLL=24KiB load --url s3://lake/plain --endpoint "$S3_FAULTS" --request-timeout 1s >"$OUT" 2>"$ERR" || break; done
+attempts=0
+until ROLL=24KiB load --url s3://lake/plain --endpoint "$S3_FAULTS" --request-timeout 1s >"$OUT" 2>"$ERR"; do
+  [ $((++attempts)) -lt 5 ] || fail "five loads have failed"
+done
 assert_table rows s3://lake/plain/rows --lake s3://lake/plain
 proved "in S3, with lost responses and broken connections, each row is there once"
 
