@@ -302,16 +302,20 @@ impl Processor<'_> {
         match event {
             Event::PartitionEof(partition, offset) => self.handle_eof(&partition, offset),
             Event::Assigned(partitions) => self.assign(consumer, &partitions)?,
-            Event::Revoked(_) => {
-                if !consumer.is_assignment_lost() {
-                    self.commit(consumer)?;
-                }
-                self.abort()?;
-                consumer.unassign().context("releasing partitions")?;
-            }
+            Event::Revoked(_) => self.revoke(consumer)?,
             Event::Message(_) | Event::Idle => {}
         }
         Ok(())
+    }
+
+    /// Commits, unless the partitions are lost, and releases them. They are released even if the commit fails:
+    /// the run may recover from that, and librdkafka does not join the group again before.
+    fn revoke(&mut self, consumer: &Consumer) -> ProcessResult<()> {
+        let commit_result = if consumer.is_assignment_lost() { self.abort() } else { self.commit(consumer) };
+        self.discard_uncommitted();
+        let unassign_result = consumer.unassign();
+        commit_result?;
+        Ok(unassign_result.context("releasing partitions")?)
     }
 
     fn find_source(&self, topic: &str, partition: i32) -> Option<(usize, usize)> {
@@ -474,6 +478,9 @@ impl Processor<'_> {
     /// Reads the messages of an aborted transaction again.
     fn restart_assignment(&mut self, consumer: &Consumer) -> cli::Result<()> {
         cli::verbose("committing: no group coordinator within the time limit: starting again");
+        if self.is_unassigned() {
+            return Ok(());
+        }
         let sources = self.tasks.iter().flat_map(|task| &task.sources).map(|source| source.id.clone());
         let parts_partitions =
             self.mergers.keys().map(|number| TopicPartition::new(&self.parts_topic, *number));

@@ -77,8 +77,8 @@ impl Processor<'_> {
             .all(|source| source.is_read(self.initial_end_offsets.get(&source.id), self.topics.idle_timeout))
     }
 
-    /// Whether no partitions are assigned yet.
-    fn is_unassigned(&self) -> bool {
+    /// Whether no partitions are assigned.
+    pub(super) fn is_unassigned(&self) -> bool {
         self.tasks.is_empty() && self.mergers.is_empty()
     }
 
