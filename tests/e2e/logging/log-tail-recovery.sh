@@ -20,6 +20,8 @@ class Handler(http_stub.Handler):
         self.respond(200, b'{"items":[' + b",".join([b'{"create":{"status":201}}'] * len(events)) + b"]}")
 http_stub.Server(sys.argv[1], Handler).serve_forever()
 END
+# After a refused connection, efk-ship would take status 401 for a server that starts, and retry for five minutes.
+within 10 is_listening "$port"
 
 follow() {
   rm -f metrics
