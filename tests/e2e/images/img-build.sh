@@ -109,7 +109,7 @@ assert_stderr 'the log'
 [ ! -e broken ] || fail "a build that failed left a layout"
 expect 2 img-build --verify-reproducible -o oci:x:1 ctx
 assert_stderr 'hint: --source-date-epoch'
-PATH=${BAREPLANE_BIN:?}:/nowhere expect 3 img-build --driver buildkit -o oci:x:1 ctx
+expect 3 env PATH="${BAREPLANE_BIN:?}:/nowhere" img-build --driver buildkit -o oci:x:1 ctx
 assert_stderr 'hint: install buildctl'
 proved "a failed build gives status 2, and a missing builder status 3"
 

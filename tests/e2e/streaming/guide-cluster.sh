@@ -93,7 +93,8 @@ expect 0 guide 6
 kubectl create namespace airflow && kubectl -n airflow create serviceaccount airflow-worker
 kubectl config view --raw -o json | jq --arg token "$(kubectl -n airflow create token airflow-worker)" '.users[0].user = {$token}' >worker.conf
 add_orders 720
-PATH=/usr/bin KUBECONFIG=$WORK/worker.conf expect 0 "$AIRFLOW/airflow" dags test shop
+as_airflow_worker() { PATH=/usr/bin KUBECONFIG=$WORK/worker.conf "$@"; }
+expect 0 as_airflow_worker "$AIRFLOW/airflow" dags test shop
 expect 0 counts_add_up
 expect 0 guide 7
 grep -q '<svg' orders.html || fail "there is no chart"
