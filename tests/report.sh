@@ -150,6 +150,7 @@ summary() {
     { count[$1] += $2 }
     $1 == "failed" || $1 == "flaky" { problems = problems toupper($1) ": " $4 " (" $5 ")\n" }
     $1 == "skipped" { skips[$5] = skips[$5] " " $4 }
+    $1 == "blocked" { problems = problems "not run: " $4 " (" $5 ")\n" }
     $1 == "real-clock" { unshifted = unshifted " " $4 }
     $1 == "left-out" { omitted = omitted "not run: " $4 "; use `" $5 "`\n" }
     END {

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The platform of docs/whole-platform.md, for the stages tests/e2e/platform/whole-N-*.sh.
 #
-#   platform_lab [N]     boots bare hosts, or the disks that stage N has saved. Without these, it first runs that stage
+#   platform_lab [N]     boots bare hosts, or the disks that stage N has saved. Without these, that stage runs first
 #   guide N              runs the commands of the guide's step N
 #   platform_save N      cuts the power, and saves the disks and the site
 #
@@ -39,7 +39,11 @@ platform_lab() {
   is_root || skip "hosts need root"
   need_platform || skip "a component is missing"
   if [ -z "${IS_ISOLATED:-}" ]; then
-    [ $# = 0 ] || is_saved "$1" || bash "$ROOT/tests/e2e/platform/whole-$1"-*.sh
+    if [ $# != 0 ] && ! is_saved "$1"; then
+      # The runner then runs the stage of the header `After`, and this one again.
+      [ -z "${IS_UNDER_RUNNER:-}" ] || { echo "stage $1 has saved no disks" && exit 78; }
+      bash "$ROOT/tests/e2e/platform/whole-$1"-*.sh
+    fi
     rmdir "$WORK" && IS_ISOLATED=yes exec unshare --mount --net "$0"
   fi
   trap 'end_platform $?' EXIT

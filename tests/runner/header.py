@@ -4,6 +4,7 @@
     # Needs: root, need_kafka, need time=time
     # Shares: kafka          a server that it does not harm: kafka, elastic or lab
     # Suite: smoke           plain `scripts/test` runs it
+    # After: platform/whole-1-cluster    the stage whose saved disks it continues from
     # Clock: real, since …   `scripts/test --days-ahead` does not shift its clock
 
 Only the weight is required. A need is `root`, or a call that tests/oracles/fetch makes.
@@ -36,11 +37,12 @@ class Test:
     shares: str | None = None
     is_smoke: bool = False
     needs_real_clock: bool = False
+    after: str | None = None
 
 
 def parse(name: str, script: str) -> Test:
     comment = re.match(r"(?:#.*\n)*", script)
-    fields = dict(re.findall(r"(?m)^# (Weight|Needs|Shares|Suite|Clock): *(.*?) *$", comment[0] if comment else ""))
+    fields = dict(re.findall(r"(?m)^# (Weight|Needs|Shares|Suite|Clock|After): *(.*?) *$", comment[0] if comment else ""))
     weight = fields.get("Weight", "")
     if not re.fullmatch(r"all|\d+(\.\d+)?", weight) or (weight != "all" and float(weight) == 0):
         raise HeaderError(f"{name}: expected a header line such as `# Weight: 0.75` or `# Weight: all`")
@@ -66,6 +68,7 @@ def parse(name: str, script: str) -> Test:
         shares=fields.get("Shares"),
         is_smoke="Suite" in fields,
         needs_real_clock="Clock" in fields or any(map(REAL_CLOCK_NEEDS.search, needs)),
+        after=fields.get("After"),
     )
 
 

@@ -1,7 +1,9 @@
 """Tests of the runner, with small scripts in the place of end-to-end tests."""
 
 import math
+import re
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -21,6 +23,12 @@ class Headers(unittest.TestCase):
         for script in ["true\n# Weight: 1\n", "# Weight: 0\n", "# Weight: 1\n# Shares: redis\n", "# Weight: 1\nneed_kafka\n"]:
             with self.subTest(script), self.assertRaises(HeaderError):
                 header.parse("a/b", script)
+
+    def test_each_stage_names_the_one_whose_disks_it_loads(self):
+        for test in header.load(header.E2E, []):
+            loaded = re.search(r"platform_lab (\d)", (header.E2E / f"{test.name}.sh").read_text())
+            expected = header.load(header.E2E, [f"platform/whole-{loaded[1]}-*"])[0].name if loaded else None
+            self.assertEqual(test.after, expected, test.name)
 
     def test_every_area_has_a_smoke_test(self):
         areas = {test.name.split("/")[0] for test in header.load(header.E2E, []) if test.is_smoke}
@@ -78,3 +86,40 @@ class Scheduling(unittest.TestCase):
     def test_a_test_that_hangs_times_out(self):
         result = self.run_scripts({"a": "sleep 600"}, retries=False, timeout=0.2)["a"]
         self.assertEqual((result.outcome, result.exit.status), ("failed", TIMED_OUT))
+
+
+class Stages(unittest.TestCase):
+    """Stage N needs the file that stage N - 1 saves. Each logs its runs."""
+
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.directory / "s").mkdir()
+        for number in (1, 2, 3):
+            after = f"# After: s/{number - 1}\n" if number > 1 else ""
+            needs = f"[ -e saved{number - 1} ] || exit 78" if number > 1 else ""
+            script = f'# Weight: 1\n{after}cd "{self.directory}"\n{needs}\necho {number} >>runs\n[ ! -e broken{number} ] && touch saved{number}\n'
+            (self.directory / f"s/{number}.sh").write_text(script)
+
+    def run_stages(self, *names, deadline=math.inf):
+        scheduler = Scheduler(self.directory, self.directory, capacity=8, max_running=8, timeout=60, retries=True, deadline=deadline)
+        results = {result.test.name: result.outcome for result in scheduler.run(header.load(self.directory, names))}
+        runs = self.directory / "runs"
+        return results, "".join(runs.read_text().split()) if runs.exists() else ""
+
+    def test_stages_run_in_order(self):
+        self.assertEqual(self.run_stages("s/3", "s/2", "s/1"), (dict.fromkeys(["s/1", "s/2", "s/3"], "passed"), "123"))
+
+    def test_a_broken_stage_runs_twice_and_blocks_the_later_ones(self):
+        (self.directory / "broken1").touch()
+        self.assertEqual(self.run_stages("s"), ({"s/1": "failed", "s/2": "blocked", "s/3": "blocked"}, "11"))
+
+    def test_predecessors_run_only_if_their_disks_are_missing(self):
+        (self.directory / "saved1").touch()
+        self.assertEqual(self.run_stages("s/3"), ({"s/2": "passed", "s/3": "passed"}, "23"))
+
+    def test_a_predecessor_that_saves_nothing_is_not_repeated(self):
+        (self.directory / "s/1.sh").write_text("# Weight: 1\n")
+        self.assertEqual(self.run_stages("s/2"), ({"s/1": "passed", "s/2": "failed"}, ""))
+
+    def test_no_test_starts_after_the_deadline(self):
+        self.assertEqual(self.run_stages("s", deadline=time.monotonic()), (dict.fromkeys(["s/1", "s/2", "s/3"], "postponed"), ""))

@@ -3,6 +3,7 @@
 # green. After each of several faults, it names the cause first.
 # Weight: all
 # Needs: root, need_platform
+# After: platform/whole-2-delivery
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
 uses platform platform/alarms

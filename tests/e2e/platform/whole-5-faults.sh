@@ -2,6 +2,7 @@
 # Step 11 of docs/whole-platform.md: the page outlasts any one host and the API, and returns after a blackout.
 # Weight: all
 # Needs: root, need_platform
+# After: platform/whole-2-delivery
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
 uses platform platform/faults
