@@ -23,6 +23,17 @@ SOURCE = re.compile(r"(?m)(?:(?:^|[\s;&|({])(?:\.|source)\s|\bsource=)(.*)")
 FUNCTION = re.compile(r"(?m)^(?:#.*\n)*(?P<name>\w+)\(\) (?:[{(]\n(?:(?![})]).*\n)*[})]|\{ .* \})\n")
 # A comment that is no directive.
 COMMENT = re.compile(r"(?m)^ *#(?! *shellcheck ).*\n")
+# A pipe whose reader may end early, where its success means a failed test. The writer then dies of SIGPIPE, and under
+# pipefail the match counts as no match.
+EARLY_READER = r"(?<!\|)\| *(?:grep(?: -\w+)* -\w*[qm]|head\b)"
+VACUOUS_ASSERTION = re.compile(
+    rf"(?m)^(?! *#).*(?:(?:^|[;&|{{(]|\bif) *! (?:(?!&&|\|\||\$\().)*{EARLY_READER}|{EARLY_READER}[^|;)\n]*(?:&&|; then) +fail\b)"
+)
+
+
+def vacuous_assertions(text: str) -> list[int]:
+    """Returns the numbers of the lines that assert the absence of something in a way that cannot fail."""
+    return [text.count("\n", 0, match.start()) + 1 for match in VACUOUS_ASSERTION.finditer(text)]
 
 
 def words(text: str) -> set[str]:
@@ -73,7 +84,10 @@ def main(passed_file: Path, scripts: list[Path]) -> int:
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         passed |= {key for key, is_clean in zip(changed, pool.map(check, map(by_key.__getitem__, changed)), strict=True) if is_clean}
     passed_file.write_text("".join(f"{key}\n" for key in passed), encoding="ascii")
-    return int(len(passed) < len(by_key))
+    vacuous = [f"{script}:{line}" for script, text in texts.items() for line in vacuous_assertions(text)]
+    for place in vacuous:
+        print(f"{place}: under pipefail a match can count as none; save the output first, and search that")
+    return int(len(passed) < len(by_key) or bool(vacuous))
 
 
 if __name__ == "__main__":

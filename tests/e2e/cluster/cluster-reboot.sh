@@ -35,7 +35,8 @@ boot_ids >"$WORK/boot-ids"
 expect 0 observed kill_at_each_step reboot_needed
 assert_no_failed_request
 assert_records "map(select(.step == \"reboot\").host) == [\"cp1\", \"cp2\", \"cp3\", \"w1\", \"$backup\", \"$holder\"]"
-! boot_ids | grep -qFf "$WORK/boot-ids" || fail "a host has not rebooted"
+boot_ids >"$WORK/new-boot-ids"
+! grep -qFf "$WORK/boot-ids" "$WORK/new-boot-ids" || fail "a host has not rebooted"
 holds_address $backup || fail "$backup has not taken the address"
 [ -z "$(kubectl get nodes -o jsonpath='{.items[*].spec.unschedulable}')" ] || fail "a node is still cordoned"
 proved "every host reboots once, across $KILLED kills: $(observation_text)"

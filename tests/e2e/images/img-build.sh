@@ -29,7 +29,8 @@ skopeo_do "$WORK" inspect --raw oci:made/app:1 | sha256sum | grep -q "^${digest#
 skopeo_do "$WORK" inspect --config oci:made/app:1 | jq_check '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
 buildah images --format '{{.Name}}' | grep -q localhost/app || fail "the builder did not keep it under its name"
 for blob in made/app/blobs/sha256/*; do
-  ! { zcat -f "$blob" | grep -qa hunter2; } || fail "the secret is in the image"
+  zcat -f "$blob" >"$WORK/blob"
+  ! grep -qa hunter2 "$WORK/blob" || fail "the secret is in the image"
 done
 [ "$(files_in made)" = app ] || fail "something was left behind: $(files_in made)"
 registry_plain "$WORK"

@@ -67,7 +67,8 @@ assert_inspect oci-archive:app.oci.tar "$labelled"
 skopeo_local inspect --raw oci-archive:app.oci.tar | jq_check '.annotations.note == "hello"' >/dev/null || fail "the annotation is missing"
 tar -tf app.oci.tar >/dev/null
 old=$(skopeo_local inspect --raw oci:gzipped:2 | sha256sum | cut -c1-64)
-! tar -tf app.oci.tar | grep -q "$old" || fail "the old manifest is still in the archive"
+members=$(tar -tf app.oci.tar)
+[[ $members != *"$old"* ]] || fail "the old manifest is still in the archive"
 proved "an OCI archive from skopeo is labelled, and keeps no unused manifest"
 
 skopeo_local copy -q oci:gzipped:1 docker-archive:app.tar:example/app:1

@@ -267,7 +267,7 @@ my "FLUSH BINARY LOGS; INSERT INTO orders VALUES (5, 5, ''); FLUSH BINARY LOGS"
 # The server keeps a file while a client reads it, and notices a disconnect late. So retry the purge.
 binlog_is_purged() {
   my "PURGE BINARY LOGS TO '$(my "SHOW MASTER STATUS" | cut -f1)'"
-  ! my "SHOW BINARY LOGS" | grep -q "$(jq -r '.log.at | split(":")[0]' my.state)"
+  my "SHOW BINARY LOGS" >binary-logs && ! grep -q "$(jq -r '.log.at | split(":")[0]' my.state)" binary-logs
 }
 within 20 binlog_is_purged
 expect 2 my_catch_up
