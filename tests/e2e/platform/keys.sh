@@ -14,7 +14,8 @@ echo SELINUX=enforcing >tree/etc/selinux/config
 echo ENABLED=yes >tree/etc/ufw/ufw.conf
 printf '*filter\nCOMMIT\n' >tree/etc/ufw/before.rules
 echo '{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: [{resources: [secrets], providers: [identity: {}]}]}' >plain.keys
-echo '{"reg": {"password": "p", "ca": "c"}}' >registries.json
+quietly openssl req -x509 -newkey ed25519 -nodes -subj /CN=registry -keyout /dev/null -out registry.crt
+jq -n --rawfile ca registry.crt '{reg: {password: "p", $ca}}' >registries.json
 echo '{"required": ["absent"]}' >strict.json
 sqlite3 a.db "create table orders (id integer primary key, updated_at, note); insert into orders values (1, 9, 'first'), (2, 8, 'second');
   create table others (id integer primary key, updated_at); insert into others values (77, 1)"

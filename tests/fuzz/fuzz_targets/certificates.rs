@@ -14,6 +14,12 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert_eq!(certificate.sha256.len(), 64);
         certificate.is_signed_by(&certificates[0]);
     }
+    if let Ok(bundle) = x509::Bundle::parse(bytes) {
+        let encoded = x509::Bundle::parse(bundle.to_pem().as_bytes()).expect("its own PEM is readable");
+        assert!(encoded.certificates == bundle.certificates && !encoded.has_private_key);
+        x509::Chain::new(bundle.certificates[0].clone(), bundle.certificates).first_to_expire();
+    }
+    let _ = (x509::PublicKey::parse_all(bytes), x509::PublicKey::from_certificate(bytes));
     let _ = x509::public_key(bytes);
     let _ = x509::ServerRequest::from_pem(bytes);
 });

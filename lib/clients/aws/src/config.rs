@@ -189,7 +189,7 @@ fn read_sections(path: Option<PathBuf>) -> Result<Vec<(String, Settings)>, Failu
     let Some(path) = path else { return Ok(Vec::new()) };
     let bytes = files::read(&path, MAX_FILE_BYTES)
         .map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
-    ini::parse(&String::from_utf8_lossy(&bytes))
+    ini::parse(&text_input::decode_text_lossy(&bytes))
         .map_err(|message| FailureReason::invalid("invalid", format!("{}: {message}", path.display())))
 }
 

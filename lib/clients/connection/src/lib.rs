@@ -25,8 +25,6 @@ pub use proxy::{Proxy, ProxyEnvironment, ProxyUrl};
 pub use resolver::resolve;
 pub use values::{Address, AddressError};
 
-use std::path::Path;
-
 use fault::{Fault, FaultKind};
 
 /// The result type of this crate.
@@ -35,10 +33,10 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// A connection setting that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file of certificates or a key cannot be read.
+    /// A certificate or key cannot be read.
     #[error(transparent)]
-    File(#[from] files::Error),
-    /// A certificate, key, fingerprint or proxy URL is invalid.
+    Certificate(#[from] x509::Error),
+    /// A fingerprint, server name or proxy URL is invalid.
     #[error("{message}")]
     Invalid {
         /// The defect.
@@ -56,29 +54,19 @@ impl Error {
     pub(crate) fn with_hint(message: impl Into<String>, hint: &'static str) -> Self {
         Self::Invalid { message: message.into(), hint: Some(hint) }
     }
-
-    /// Names the file whose content is invalid.
-    pub(crate) fn in_file(self, path: &Path) -> Self {
-        match self {
-            Self::Invalid { message, hint } => {
-                Self::Invalid { message: format!("{}: {message}", path.display()), hint }
-            }
-            Self::File(_) => self,
-        }
-    }
 }
 
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
-            Self::File(error) => error.kind(),
+            Self::Certificate(error) => error.kind(),
             Self::Invalid { .. } => FaultKind::Invalid,
         }
     }
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::File(error) => error.hint(),
+            Self::Certificate(error) => error.hint(),
             Self::Invalid { hint, .. } => hint.map(str::to_owned),
         }
     }

@@ -15,6 +15,7 @@ fn reads_a_ca_file_however_it_was_saved() {
         sed -z 's/\n/\\n/g' both >escaped; base64 both >secret; cat a.key a b b.key >with-keys
         { openssl x509 -in a -text; openssl x509 -in b -trustout -addtrust serverAuth; } >annotated
         { openssl x509 -in a -outform DER; openssl x509 -in b -outform DER; } >der
+        { openssl x509 -in a -outform DER; echo; cat b; } >der-then-pem
         openssl crl2pkcs7 -nocrl -certfile both -out p7b; openssl pkcs7 -in p7b -outform DER -out p7b-der
         sed s/PKCS7/CERTIFICATE/ p7b >p7b-microsoft
         ca c Third; { cat both; openssl x509 -in c -trustout -addreject serverAuth; } >distrusted"#,
@@ -22,7 +23,7 @@ fn reads_a_ca_file_however_it_was_saved() {
         return;
     };
     let names = "crlf bom utf16 indented one-line joined escaped secret with-keys annotated der p7b p7b-der \
-                 p7b-microsoft distrusted";
+                 p7b-microsoft distrusted der-then-pem";
     for name in names.split(' ') {
         assert_eq!(read_ca_file(&pki.path(name)).unwrap(), pki.read("both"), "{name}");
     }
@@ -50,8 +51,7 @@ fn names_what_a_file_holds_instead() {
         let error = Identity::from_files(&pki.path("a"), &pki.path(key)).unwrap_err();
         assert!(error.to_string().contains(words) && error.hint().is_some(), "{error}");
     }
-    let mismatched = Identity::from_files(&pki.path("a"), &pki.path("ca.key")).unwrap();
-    let error = client_config(&Trust::System, Some(&mismatched)).unwrap_err();
+    let error = Identity::from_files(&pki.path("a"), &pki.path("ca.key")).unwrap_err();
     assert!(error.to_string().contains("does not belong"), "{error}");
 }
 

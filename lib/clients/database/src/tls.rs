@@ -45,6 +45,10 @@ impl ParameterNames {
 
 impl From<connection::Error> for Error {
     fn from(error: connection::Error) -> Self {
-        Self::invalid(error.to_string()).with_code("tls")
+        let invalid = Self::invalid(error.to_string()).with_code("tls");
+        match fault::Fault::hint(&error) {
+            Some(hint) => invalid.with_hint(hint),
+            None => invalid,
+        }
     }
 }

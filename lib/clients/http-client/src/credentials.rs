@@ -31,7 +31,7 @@ impl Token {
         let token = match self {
             Self::Text(token) => token.clone(),
             Self::Login { user, password } => return Ok(basic_auth(user, password)),
-            Self::File(path) => String::from_utf8_lossy(&files::read(path, MAX_TOKEN_BYTES)?).into_owned(),
+            Self::File(path) => text_input::decode_text_lossy(&files::read(path, MAX_TOKEN_BYTES)?),
         };
         Ok(format!("Bearer {}", token.trim()))
     }
@@ -80,6 +80,8 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             assert_eq!(token.header().unwrap(), format!("Bearer {}", text.trim()));
         }
+        std::fs::write(&path, "\u{feff}three\r\n").unwrap();
+        assert_eq!(token.header().unwrap(), "Bearer three");
         assert!(
             !format!("{:?} {:?}", Token::Text("secret".into()), crate::Identity::from_pem(b"", b"secret"))
                 .contains("secret")

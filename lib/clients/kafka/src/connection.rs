@@ -11,7 +11,7 @@ use rdkafka::config::FromClientConfigAndContext;
 
 use crate::diagnostics::Diagnostics;
 use crate::login::{self, Environment, Login, Registration};
-use crate::{Admin, Cluster, Error, Result};
+use crate::{Admin, Cluster, Error, Result, tls_files};
 
 /// The bootstrap brokers, settings and timeout from which Kafka clients are created.
 #[derive(Clone)]
@@ -206,7 +206,7 @@ impl Connection {
         config: &ClientConfig,
         native_client: fn(&C) -> &NativeClient,
     ) -> Result<(Arc<C>, Option<Registration>)> {
-        let client = config.create_with_context(Diagnostics::new(self.login.clone()));
+        let client = tls_files::inline(config)?.create_with_context(Diagnostics::new(self.login.clone()));
         let client = Arc::new(client.map_err(|error| Error::from_rdkafka(&error, ""))?);
         let registration =
             self.login.as_ref().map(|login| login.register(&client, native_client)).transpose()?;

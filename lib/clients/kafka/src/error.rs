@@ -15,7 +15,7 @@ pub enum Error {
     /// Authentication or authorization failed.
     #[error("{0}")]
     Auth(String),
-    /// No token for the brokers is to be had.
+    /// A token, certificate or key for the brokers cannot be obtained.
     #[error(transparent)]
     Login(FailureReason),
     /// There is no such topic or partition.

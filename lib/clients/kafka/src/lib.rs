@@ -28,6 +28,7 @@ mod login;
 mod native;
 mod partitioner;
 mod producer;
+mod tls_files;
 
 pub use admin::{Admin, ConfigEntry, ConfigOrigin, NewTopic};
 pub use cluster::{Cluster, CommittedOffset, Group, Partition, Topic};

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use fault::{FailureReason, Fault};
+use fault::FailureReason;
 use http_client::{Proxy, Trust};
 
 use crate::{Error, Result};
@@ -114,9 +114,7 @@ fn invalid(message: String) -> Error {
 }
 
 fn read_trust(path: &Path, setting: &str) -> Result<Trust> {
-    Trust::ca_file(path).map_err(|error| {
-        Error::Login(FailureReason::new("invalid", error.kind(), format!("{setting}: {error}")))
-    })
+    Trust::ca_file(path).map_err(|error| crate::tls_files::failure(setting, &error))
 }
 
 /// Parses `KEY=VALUE,…` into keys and values in turn.

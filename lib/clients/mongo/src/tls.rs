@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use connection::tls::{Identity, read_ca_file};
+use fault::Fault;
 use mongodb::options::TlsOptions;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
@@ -17,7 +18,10 @@ use crate::{Error, Result};
 pub(crate) fn prepare(options: &mut TlsOptions, key_file: Option<&Path>) -> Result<Vec<File>> {
     let mut files = Vec::new();
     let mut copy = |pem: connection::Result<Vec<u8>>| {
-        let pem = pem.map_err(|error| Error::Tls(error.to_string()))?;
+        let pem = pem.map_err(|error| match error.hint() {
+            Some(hint) => Error::Tls(format!("{error}; {hint}")),
+            None => Error::Tls(error.to_string()),
+        })?;
         let file =
             memory_file(&pem).map_err(|error| Error::Tls(format!("copying a certificate: {error}")))?;
         let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));

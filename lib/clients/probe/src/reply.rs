@@ -40,7 +40,7 @@ pub struct Reply {
     pub elapsed: Duration,
     /// The failure; `None` if a complete response was read.
     pub error: Option<Failure>,
-    /// The expiry time of the server's certificate; `None` without TLS or if the handshake failed.
+    /// The earliest expiry time in the server's chain of certificates; `None` without TLS or if the handshake failed.
     pub not_after: Option<SystemTime>,
 }
 

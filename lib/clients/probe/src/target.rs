@@ -7,8 +7,9 @@ use std::time::{Instant, SystemTime};
 
 use connection::tls;
 use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection};
+use x509::{Certificate, Chain};
 
 use crate::head::{BodyFraming, Head, HeadStatus, MAX_HEAD_BYTES, ends_with_last_chunk, parse};
 use crate::stream::DeadlineSocket;
@@ -158,10 +159,18 @@ impl Target {
         while session.is_handshaking() {
             session.complete_io(&mut socket)?;
         }
-        let chain = session.peer_certificates().unwrap_or_default();
-        let not_after = chain.first().and_then(|der| tls::not_after(der));
+        let not_after = earliest_expiry(session.peer_certificates().unwrap_or_default());
         Ok((Stream::tls(session, socket), not_after))
     }
+}
+
+/// Returns the time at which the first certificate of a server's chain expires. An issuer that has already expired
+/// does not count: the handshake has succeeded without it.
+fn earliest_expiry(chain: &[CertificateDer]) -> Option<SystemTime> {
+    let (leaf, issuers) = chain.split_first()?;
+    let issuers = issuers.iter().filter_map(|der| Certificate::from_der(der).ok());
+    let issuers = issuers.filter(|issuer| issuer.not_after > SystemTime::now()).collect();
+    Some(Chain::new(Certificate::from_der(leaf).ok()?, issuers).first_to_expire().not_after)
 }
 
 /// Builds the TLS settings. A server whose certificate has expired or has the wrong name is not healthy, even if
@@ -235,7 +244,7 @@ fn truncated_body() -> io::Error {
 mod tests {
     use super::*;
     use rustls::crypto::ring;
-    use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+    use rustls::pki_types::PrivatePkcs8KeyDer;
     use rustls::server::WebPkiClientVerifier;
     use rustls::{RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion};
     use std::net::TcpListener;

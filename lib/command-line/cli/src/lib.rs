@@ -33,6 +33,7 @@ mod batch;
 mod batch_state;
 mod cache;
 mod clock_args;
+mod document_paths;
 mod empty;
 mod entry;
 mod error;
@@ -77,14 +78,16 @@ pub use error::{Context, Error, Result, normalize_message};
 pub use host::host_name;
 pub use humantime::format_rfc3339_millis as rfc3339;
 pub use input::{Input, Records};
-pub use message::{info, verbose, warn, warn_finding, warn_missing_fields, warn_with_hint};
+pub use message::{info, verbose, warn, warn_finding, warn_missing_fields, warn_once, warn_with_hint};
 pub use metrics::{MetricFamily, MetricsArgs, skip_metrics};
 pub use out::Out;
 pub use progress::Progress;
 pub use reject_args::RejectArgs;
 pub use rejects::RejectWriter;
 pub use resumable_file::ResumableFile;
-pub use secret::read_secret;
+pub use secret::{
+    read_required_secret, read_secret, read_secret_bytes, read_secret_text, read_shared_password,
+};
 pub use state::{StateArgs, quarantine_state};
 pub use steps::StepReporter;
 pub use suggestion::{alternatives, mistyped, option_hint};

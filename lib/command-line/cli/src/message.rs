@@ -1,7 +1,8 @@
 //! Messages on standard error: one line each, or one JSON object each.
 
+use std::collections::BTreeSet;
 use std::io::Write;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::SystemTime;
 
 use ndjson::FieldNameChecker;
@@ -56,6 +57,15 @@ pub fn warn_with_hint(message: impl AsRef<str>, hint: impl AsRef<str>) {
     log("warning", message.as_ref(), Some(hint.as_ref()));
 }
 
+/// Like [`warn_with_hint`], but only the first time that this process has this message.
+pub fn warn_once(message: impl AsRef<str>, hint: impl AsRef<str>) {
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let is_new = LOGGED.lock().unwrap_or_else(PoisonError::into_inner).insert(message.as_ref().to_owned());
+    if is_new {
+        warn_with_hint(message, hint);
+    }
+}
+
 /// Warns about each field that the user named and that no row had.
 pub fn warn_missing_fields(fields: &FieldNameChecker) {
     for (named_by, field) in fields.missing_fields() {
@@ -77,6 +87,7 @@ pub(crate) fn error(message: &str, hint: Option<&str>) {
 fn log(level: &str, message: &str, hint: Option<&str>) {
     let defaults = LogSettings::default();
     let settings = LOG_SETTINGS.get().unwrap_or(&defaults);
+    let (message, hint) = (&without_private_keys(message), hint.map(without_private_keys));
     let mut lines = crate::progress::take_clear_sequence().to_owned();
     if settings.is_json {
         let time = crate::rfc3339(SystemTime::now()).to_string();
@@ -85,11 +96,28 @@ fn log(level: &str, message: &str, hint: Option<&str>) {
     } else {
         lines.push_str(&format!("{}: {}\n", settings.tool, to_single_line(message)));
         if let Some(hint) = hint {
-            lines.push_str(&format!("hint: {}\n", to_single_line(hint)));
+            lines.push_str(&format!("hint: {}\n", to_single_line(&hint)));
         }
     }
     // If standard error is closed, there is nowhere to report that.
     let _ = InterruptibleWriter::new(std::io::stderr().lock()).write_all(lines.as_bytes());
+}
+
+/// Removes the content of private keys in PEM. A message has one if the key was given in place of its path, or if
+/// another program has quoted it.
+fn without_private_keys(text: &str) -> String {
+    const MARKER_END: &str = "PRIVATE KEY-----";
+    let (mut kept, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once(MARKER_END) {
+        kept.extend([before, MARKER_END]);
+        rest = after;
+        let is_begin = before.rsplit("-----").next().is_some_and(|label| label.starts_with("BEGIN "));
+        if is_begin {
+            kept.push('…');
+            rest = after.find("-----END ").map_or("", |end| &after[end..]);
+        }
+    }
+    kept + rest
 }
 
 /// Removes control characters other than newline and tab, so that quoted text cannot send escape sequences to
@@ -113,6 +141,22 @@ mod tests {
             strip_control_chars("answered 500: \u{1b}]0;root\u{7}\r\n\tgone\u{9b}2J"),
             "answered 500: ]0;root\n\tgone2J"
         );
+    }
+
+    #[test]
+    fn omits_the_content_of_private_keys() {
+        let key =
+            |label: &str, content: &str| format!("-----BEGIN {label}-----{content}-----END {label}-----");
+        let text = |content| {
+            format!(
+                "{}: {} {} and",
+                key("PRIVATE KEY", content),
+                key("CERTIFICATE", "AA"),
+                key("EC PRIVATE KEY", content)
+            )
+        };
+        assert_eq!(without_private_keys(&text("\nMIIE\n")), text("…"));
+        assert_eq!(without_private_keys("-----BEGIN PRIVATE KEY-----\nMII"), "-----BEGIN PRIVATE KEY-----…");
     }
 
     #[test]

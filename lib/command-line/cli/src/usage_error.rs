@@ -96,19 +96,9 @@ fn redact_secret(error: &clap::Error, text: &str) -> String {
     };
     let (argument, invalid_value) =
         (context_value(ContextKind::InvalidArg), context_value(ContextKind::InvalidValue));
-    let secret_options = [
-        "--password",
-        "--login",
-        "--secret",
-        "--token",
-        "--security",
-        "--community",
-        "--privacy-password",
-        "--psk",
-        "--shared-key",
-    ];
-    let is_secret =
-        secret_options.iter().any(|name| argument.starts_with(name)) || has_password(invalid_value);
+    // The argument has the form `--password <env:NAME|file:PATH>`.
+    let is_secret = ["env:NAME", "SECRET", "--secret"].iter().any(|part| argument.contains(part))
+        || has_password(invalid_value);
     if !invalid_value.is_empty() && is_secret {
         return text.replacen(&format!(" '{invalid_value}'"), "", 1);
     }

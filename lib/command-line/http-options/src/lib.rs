@@ -19,6 +19,7 @@ mod proxy;
 mod tls;
 mod urls;
 
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -175,6 +176,26 @@ impl std::ops::Deref for ConnectionArgs {
     }
 }
 
+/// Returns the bearer token at a location.
+///
+/// # Errors
+/// Fails if its variable is not set.
+pub fn bearer_token(reference: &SecretRef) -> Result<Token> {
+    match reference {
+        SecretRef::File(path) => Ok(token_file(path.as_ref())),
+        SecretRef::Env(_) => read_secret(reference).map(Token::Text),
+    }
+}
+
+/// Returns the token of a file, and warns if that is empty. Token files are rotated in place, so the client reads
+/// the file for every request, and reports there if it cannot.
+pub fn token_file(path: &Path) -> Token {
+    if path.is_file() {
+        let _ = read_secret(&SecretRef::File(path.display().to_string()));
+    }
+    Token::File(path.to_owned())
+}
+
 impl TransportArgs {
     /// Returns the user name and password, or `None` without `--user`.
     ///
@@ -200,9 +221,7 @@ impl TransportArgs {
     pub fn client_options(&self) -> Result<Options> {
         let options = self.tls.client_options(&self.proxy)?;
         let token = match &self.token {
-            // Token files are rotated in place, so the client reads the file for every request.
-            Some(SecretRef::File(path)) => Some(Token::File(path.into())),
-            Some(reference) => Some(Token::Text(read_secret(reference)?)),
+            Some(reference) => Some(bearer_token(reference)?),
             None => self.login()?.map(|(user, password)| Token::Login { user, password }),
         };
         let headers = self.headers.iter().map(|header| {

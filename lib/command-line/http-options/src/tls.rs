@@ -56,7 +56,16 @@ impl TlsArgs {
             return Ok(Trust::Insecure);
         }
         match &self.ca_file {
-            Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file"),
+            Some(path) => {
+                let bundle = x509::Bundle::read(path).context("reading the certificates of --ca-file")?;
+                if let Some(damage) = bundle.damage() {
+                    cli::warn_once(
+                        format!("{}: {damage}", path.display()),
+                        "copy it again, with its BEGIN and END lines",
+                    );
+                }
+                Ok(Trust::Ca(bundle.to_pem().into_bytes()))
+            }
             None if self.fingerprints.is_empty() => Ok(Trust::System),
             None => Ok(Trust::Fingerprints(self.fingerprints.clone())),
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use connection::tls::Fingerprint;
-use fault::SecretRef;
+use fault::{Locate, SecretFiles, SecretRef};
 use host_records::BmcEntry;
 use snmp::{AuthProtocol, PrivacyProtocol};
 use yaml::{Field, MappingReader, Problem, Problems};
@@ -92,6 +92,29 @@ impl TargetLogin {
             client_files: self.client_files.or(fallback.client_files),
             legacy_ciphers: self.legacy_ciphers || fallback.legacy_ciphers,
             snmp: self.snmp.or(fallback.snmp),
+        }
+    }
+}
+
+impl SecretFiles for TargetLogin {
+    fn map_paths(&mut self, locate: Locate) {
+        let mut secrets = vec![self.password.as_mut(), self.kg.as_mut()];
+        match &mut self.snmp {
+            Some(SnmpLogin::Community { community, .. }) => secrets.push(community.as_mut()),
+            Some(SnmpLogin::User { auth, privacy, .. }) => {
+                secrets.push(auth.as_mut().map(|(_, password)| password));
+                secrets.push(privacy.as_mut().map(|(_, password)| password));
+            }
+            None => {}
+        }
+        secrets.into_iter().flatten().for_each(|secret| secret.map_paths(locate));
+        let mut files: Vec<_> =
+            self.client_files.iter_mut().flat_map(|(certificate, key)| [certificate, key]).collect();
+        if let Some(TargetTrust::CaFile(path)) = &mut self.trust {
+            files.push(path);
+        }
+        for path in files {
+            *path = locate(&path.to_string_lossy()).into();
         }
     }
 }

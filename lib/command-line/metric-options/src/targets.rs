@@ -119,7 +119,9 @@ impl ScrapeTargetArgs {
             return Err(Error::invalid("reading the targets", "no machine given").hint(hint));
         }
         if let Some(input) = &self.logins {
-            let unlisted = apply_logins(&input.parse_document(logins::parse)?, &mut targets);
+            let mut logins = input.parse_document(logins::parse)?;
+            logins.values_mut().for_each(|login| input.locate_secrets(login));
+            let unlisted = apply_logins(&logins, &mut targets);
             if !unlisted.is_empty() {
                 cli::verbose(format!("reading {input}: no entry for {}", unlisted.join(", ")));
             }

@@ -68,7 +68,7 @@ pub(crate) fn adapt(
     let needs_address = address.is_required_set() || service == Service::Bmc;
     let Some(path) = option_path.or(environment_path.filter(|_| needs_address)) else { return Ok(command) };
     let input = Input::File(path);
-    let defaults = document_defaults(&input.parse_document(platform::parse)?, service, &invocation)
+    let defaults = document_defaults(&input.parse_with_secrets(platform::parse)?, service, &invocation)
         .map_err(|reason| Error::invalid(format!("reading {input}"), reason))?;
     Ok(set_defaults(command, &defaults))
 }

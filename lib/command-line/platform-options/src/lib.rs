@@ -36,7 +36,7 @@ impl PlatformArgs {
     /// Fails if the document cannot be read or is invalid.
     pub fn document(&self) -> Result<Option<Platform>> {
         let file = self.file.clone().or_else(path_from_environment);
-        file.map(|file| Input::File(file).parse_document(platform::parse)).transpose()
+        file.map(|file| Input::File(file).parse_with_secrets(platform::parse)).transpose()
     }
 
     /// Returns the login to the document's brokers, as `build` makes it of the user, the password and the CA's file.

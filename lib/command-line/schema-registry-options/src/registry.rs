@@ -77,8 +77,7 @@ impl RegistryArgs {
             .map(|url| cli::parse_server_url(url.trim()).map_err(|reason| Error::invalid(CONTEXT, reason)));
         let token = match (&self.registry_token, login) {
             // Token files are rotated in place, so the client reads the file for every request.
-            (Some(SecretRef::File(path)), _) => Some(Token::File(path.into())),
-            (Some(reference), _) => Some(Token::Text(read_secret(reference)?)),
+            (Some(reference), _) => Some(http_options::bearer_token(reference)?),
             (None, Some((user, password))) => {
                 Some(Token::Login { user: user.clone(), password: read_secret(password)? })
             }

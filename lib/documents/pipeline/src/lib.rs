@@ -22,6 +22,7 @@ mod model;
 mod query;
 #[cfg(feature = "schema")]
 mod schema;
+mod secret_files;
 mod time_warnings;
 mod topic_step;
 mod transform;
@@ -41,6 +42,7 @@ pub use model::{
 pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};
 #[cfg(feature = "schema")]
 pub use schema::schema;
+pub use secret_files::map_url_files;
 pub use topic_step::TopicStep;
 pub use transform::Transform;
 pub use units::{Size, Span};

@@ -16,6 +16,7 @@ mod protection;
 mod rules;
 #[cfg(feature = "schema")]
 mod schema;
+mod secret_files;
 mod select;
 mod services;
 mod settings;

@@ -6,7 +6,6 @@ use crate::Error;
 
 const BEGIN_PUBLIC_KEY: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----";
 const END_PUBLIC_KEY: &str = "-----END PGP PUBLIC KEY BLOCK-----";
-const BEGIN_PRIVATE_KEY: &str = "-----BEGIN PGP PRIVATE KEY BLOCK-----";
 
 /// Decodes every armoured block, ignoring the text around them.
 pub(crate) fn decode_blocks(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
@@ -15,7 +14,10 @@ pub(crate) fn decode_blocks(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
     let mut blocks = Vec::new();
     while let Some((line_number, line)) = lines.next() {
         match line {
-            BEGIN_PRIVATE_KEY => return Err(Error::SecretKey),
+            // Also those of other formats: callers install the file as it is.
+            _ if line.contains("-----BEGIN ") && line.contains("PRIVATE KEY") => {
+                return Err(Error::SecretKey);
+            }
             BEGIN_PUBLIC_KEY => blocks.push(decode_block(line_number, &mut lines)?),
             _ => {}
         }
@@ -125,6 +127,11 @@ mod tests {
     #[test]
     fn rejects_other_text_and_private_keys() {
         assert_eq!(decode_blocks(b"<html>404</html>"), Err(Error::NotAKey));
-        assert_eq!(decode_blocks(format!("{BEGIN_PRIVATE_KEY}\n\n").as_bytes()), Err(Error::SecretKey));
+        for label in ["PGP PRIVATE KEY BLOCK", "PRIVATE KEY"] {
+            assert_eq!(
+                decode_blocks(format!("-----BEGIN {label}-----\n\n").as_bytes()),
+                Err(Error::SecretKey)
+            );
+        }
     }
 }

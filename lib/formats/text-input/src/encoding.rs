@@ -25,6 +25,21 @@ impl Encoding {
     }
 }
 
+/// Converts a whole text to UTF-8 without a byte order mark; `None` if it is neither UTF-8 nor UTF-16.
+pub fn decode_text(bytes: &[u8]) -> Option<String> {
+    let (encoding, mark_length) = Encoding::detect(bytes);
+    let bytes = &bytes[mark_length..];
+    let Encoding::Utf16 { big_endian } = encoding else { return String::from_utf8(bytes.to_vec()).ok() };
+    let (mut decoder, mut text) = (Utf16Decoder::new(big_endian), Vec::new());
+    decoder.decode(bytes, &mut text).and_then(|()| decoder.finish()).ok()?;
+    String::from_utf8(text).ok()
+}
+
+/// Like [`decode_text`], but replaces the bytes that are invalid in UTF-8.
+pub fn decode_text_lossy(bytes: &[u8]) -> String {
+    decode_text(bytes).unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned())
+}
+
 /// A streaming converter from UTF-16 to UTF-8.
 #[derive(Debug)]
 pub(crate) struct Utf16Decoder {

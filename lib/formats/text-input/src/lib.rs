@@ -33,7 +33,7 @@ use fault::{Fault, FaultKind, HintedError};
 use process::InterruptibleReader;
 
 use crate::decoder::TextDecoder;
-pub use crate::encoding::Encoding;
+pub use crate::encoding::{Encoding, decode_text, decode_text_lossy};
 pub use crate::foreign::{ForeignFormat, detect_compression};
 use crate::json_lines::{Layout, RecordCompactor};
 

@@ -5,14 +5,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use x509_parser::error::X509Error;
 use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::oid_registry::{OID_X509_EXT_NAME_CONSTRAINTS, OID_X509_EXT_SUBJECT_ALT_NAME};
+use x509_parser::prelude::{FromDer, X509Certificate, X509Name, X509Version};
 use x509_parser::public_key::PublicKey;
 use x509_parser::time::ASN1Time;
 
 use crate::Error;
+use crate::encoding::{fields, pem_block};
 
 /// A parsed X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent properties")]
 pub struct Certificate {
     /// The DER encoding of the certificate.
     pub der: Vec<u8>,
@@ -20,6 +23,10 @@ pub struct Certificate {
     pub subject: String,
     /// The issuer's distinguished name.
     pub issuer: String,
+    /// The subject's last common name.
+    pub common_name: Option<String>,
+    /// The issuer's last common name.
+    pub issuer_common_name: Option<String>,
     /// The serial number in hex.
     pub serial: String,
     /// The start of the validity period.
@@ -32,6 +39,12 @@ pub struct Certificate {
     pub ip_addresses: Vec<IpAddr>,
     /// Whether this is a CA certificate, which may sign others.
     pub is_ca: bool,
+    /// Whether it is of X.509 version 1, which has no extensions.
+    pub is_version_1: bool,
+    /// Whether it has the subject alternative name extension, with names of any kind.
+    pub has_alternative_names: bool,
+    /// Whether it limits the names of the certificates below it.
+    pub has_name_constraints: bool,
     /// The key algorithm and size, such as `rsa-2048` or `ecdsa-p256`.
     pub key_type: String,
     /// The public key as a DER-encoded `SubjectPublicKeyInfo`.
@@ -40,28 +53,43 @@ pub struct Certificate {
     pub sha256: String,
 }
 
+/// The issuer's signature of a certificate.
+#[derive(Clone, Copy, Debug)]
+pub struct Signature<'a> {
+    /// The `TBSCertificate`, which the issuer signed.
+    pub signed_data: &'a [u8],
+    /// The content of the `AlgorithmIdentifier`.
+    pub algorithm: &'a [u8],
+    /// The signature itself.
+    pub value: &'a [u8],
+}
+
 impl Certificate {
     /// Parses a DER-encoded certificate.
     ///
     /// # Errors
     /// Fails if it is malformed or followed by extra data.
     pub fn from_der(der: &[u8]) -> Result<Self, Error> {
-        let (trailing_bytes, certificate) = X509Certificate::from_der(der)
-            .map_err(|_| Error::Certificate("it is cut off, or not a certificate".into()))?;
-        if !trailing_bytes.is_empty() {
-            return Err(Error::Certificate("extra data after it".into()));
-        }
+        let Ok(([], certificate)) = X509Certificate::from_der(der) else {
+            return Err(Error::DamagedCertificate);
+        };
+        let has_extension = |oid| certificate.extensions().iter().any(|extension| extension.oid == oid);
         let (dns_names, ip_addresses) = subject_alt_names(&certificate);
         Ok(Self {
             der: der.to_vec(),
             subject: certificate.subject().to_string(),
             issuer: certificate.issuer().to_string(),
+            common_name: common_name(certificate.subject()),
+            issuer_common_name: common_name(certificate.issuer()),
             serial: format_serial(certificate.raw_serial()),
             not_before: to_system_time(certificate.validity().not_before),
             not_after: to_system_time(certificate.validity().not_after),
             dns_names,
             ip_addresses,
             is_ca: certificate.is_ca(),
+            is_version_1: certificate.version() == X509Version::V1 && certificate.extensions().is_empty(),
+            has_alternative_names: has_extension(OID_X509_EXT_SUBJECT_ALT_NAME),
+            has_name_constraints: has_extension(OID_X509_EXT_NAME_CONSTRAINTS),
             key_type: key_type(&certificate),
             public_key: certificate.public_key().raw.to_vec(),
             sha256: files::sha256_hex(der),
@@ -71,19 +99,41 @@ impl Certificate {
     /// Verifies the signature with the public key of `issuer`. For curves that ring does not support, such as
     /// P-521, only the issuer name is compared.
     pub fn is_signed_by(&self, issuer: &Self) -> bool {
-        let certificate = X509Certificate::from_der(&self.der);
-        let signer = X509Certificate::from_der(&issuer.der);
-        match (certificate, signer) {
-            (Ok((_, certificate)), Ok((_, signer))) => {
-                match certificate.verify_signature(Some(signer.public_key())) {
-                    Err(X509Error::SignatureUnsupportedAlgorithm) => {
-                        issuer.key_type.starts_with("ecdsa") && self.issuer == issuer.subject
-                    }
-                    verified => verified.is_ok(),
-                }
+        match self.verify_signature(issuer) {
+            Err(X509Error::SignatureUnsupportedAlgorithm) => {
+                issuer.key_type.starts_with("ecdsa") && self.issuer == issuer.subject
             }
-            _ => false,
+            verified => verified.is_ok(),
         }
+    }
+
+    /// Whether `issuer` has the issuer's name, and the signature is its own or cannot be verified with ring.
+    pub(crate) fn may_be_issued_by(&self, issuer: &Self) -> bool {
+        let has_short_key = issuer
+            .key_type
+            .strip_prefix("rsa-")
+            .is_some_and(|bits| bits.parse().is_ok_and(|bits: u32| bits < 2048));
+        self.issuer.eq_ignore_ascii_case(&issuer.subject)
+            && (has_short_key || self.verify_signature(issuer) != Err(X509Error::SignatureVerificationError))
+    }
+
+    fn verify_signature(&self, issuer: &Self) -> Result<(), X509Error> {
+        let (_, certificate) = X509Certificate::from_der(&self.der)?;
+        let (_, signer) = X509Certificate::from_der(&issuer.der)?;
+        certificate.verify_signature(Some(signer.public_key()))
+    }
+
+    /// Returns the parts of the signature, for a verifier with its own choice of algorithms.
+    pub fn signature(&self) -> Option<Signature<'_>> {
+        let mut parts = fields(&self.der);
+        let (signed_data, algorithm) = (parts.next()?.1, parts.next()?.0.data);
+        // A bit string starts with the number of its unused bits.
+        Some(Signature { signed_data, algorithm, value: parts.next()?.0.data.get(1..)? })
+    }
+
+    /// Encodes the certificate as PEM.
+    pub fn to_pem(&self) -> String {
+        pem_block("CERTIFICATE", &self.der)
     }
 
     /// Returns the public key pin in kubeadm's format: `sha256:` and the hex SHA-256 of the
@@ -91,6 +141,10 @@ impl Certificate {
     pub fn public_key_pin(&self) -> String {
         format!("sha256:{}", files::sha256_hex(&self.public_key))
     }
+}
+
+fn common_name(name: &X509Name) -> Option<String> {
+    name.iter_common_name().last().map(|attribute| String::from_utf8_lossy(attribute.as_slice()).into_owned())
 }
 
 /// Returns the DNS names and IP addresses in the `subjectAltName` extension.
@@ -217,13 +271,17 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
         let (ca, leaf, key) = generate_chain();
         assert_eq!(public_key(key.as_bytes()).unwrap(), leaf.public_key);
         assert_ne!(public_key(key.as_bytes()).unwrap(), ca.public_key);
-        assert_eq!(public_key(b"nothing"), Err(Error::Key));
+        assert!(matches!(public_key(b"nothing"), Err(Error::NoPrivateKey)));
     }
 
     #[test]
     fn rejects_missing_and_malformed_certificates() {
-        assert_eq!(parse_certificates(b"hello"), Err(Error::NoCertificate));
+        assert!(matches!(parse_certificates(b"hello"), Err(Error::NoCertificate)));
         let malformed_pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        assert!(matches!(parse_certificates(malformed_pem.as_bytes()), Err(Error::Certificate(_))));
+        assert!(matches!(parse_certificates(malformed_pem.as_bytes()), Err(Error::DamagedCertificate)));
+        let partly_damaged = format!("{P521_CERTIFICATE}{malformed_pem}");
+        assert!(matches!(parse_certificates(partly_damaged.as_bytes()), Err(Error::DamagedCertificate)));
+        let bundle = crate::Bundle::parse(partly_damaged.as_bytes()).unwrap();
+        assert_eq!((bundle.to_pem().as_str(), bundle.damaged_count), (P521_CERTIFICATE, 1));
     }
 }

@@ -112,7 +112,7 @@ mod tests {
             messages,
             [
                 "line 2 column 41: clusters[0].cluster.certificate-authority-data: not base64",
-                "line 4 column 35: users[0].user.client-certificate-data: no certificate in it"
+                "line 4 column 35: users[0].user.client-certificate-data: no certificate in PEM, DER or PKCS #7 format"
             ]
         );
         assert!(kubeconfig_certificates("a: 1\n").is_err() && kubeconfig_certificates("- 1\n").is_err());

@@ -1,75 +1,54 @@
-//! Parses X.509 certificates for inspection: validity period, names, issuer and key.
+//! The one reader of certificates, CA bundles and keys.
 //!
-//! [`parse_certificates`] returns every [`Certificate`] in a PEM text, and [`kubeconfig_certificates`] finds
-//! those in a kubeconfig. This crate makes no trust decisions; those belong to the code that opens a TLS
+//! [`Bundle`] has the [`Certificate`]s of a file, [`PrivateKey`] and [`PublicKey`] its keys, and [`Chain`] orders a
+//! certificate's issuers. They accept files as people save them. For the others, such as PKCS #12, the [`Error`] has
+//! the command that converts them. [`kubeconfig_certificates`] finds the certificates of a kubeconfig.
+//!
+//! Callers pass on the result of `to_pem`, never the file: it has only what was parsed, so a key cannot travel with a
+//! CA. No error quotes content. This crate makes no trust decisions; those belong to the code that opens a TLS
 //! connection.
 //!
 //! ```
-//! # let pem = rcgen::generate_simple_self_signed(vec!["cp1".into()]).unwrap().cert.pem();
-//! let certs = x509::parse_certificates(pem.as_bytes())?;
-//! assert_eq!(certs[0].dns_names, ["cp1"]);
-//! assert!(certs[0].is_signed_by(&certs[0]));
+//! # let issued = rcgen::generate_simple_self_signed(vec!["cp1".into()]).unwrap();
+//! # let (certificate, key) = (issued.cert.pem(), issued.signing_key.serialize_pem());
+//! let bundle = x509::Bundle::parse(format!("{key}{certificate}").as_bytes())?;
+//! assert_eq!(bundle.certificates[0].dns_names, ["cp1"]);
+//! assert_eq!(bundle.to_pem(), certificate);
 //! # Ok::<(), x509::Error>(())
 //! ```
 
+mod bundle;
 mod certificate;
+mod chain;
 mod channel_binding;
+mod encoding;
+mod error;
 mod key;
 mod kubeconfig;
 mod request;
 
-pub use certificate::Certificate;
+pub use bundle::{Bundle, parse_certificates};
+pub use certificate::{Certificate, Signature};
+pub use chain::Chain;
 pub use channel_binding::end_point_hash;
-pub use key::public_key;
+pub use encoding::{Block, blocks};
+pub use error::Error;
+pub use key::{PrivateKey, PublicKey, has_private_key, public_key};
 pub use kubeconfig::{CertificateSource, KubeconfigEntry, kubeconfig_certificates};
 pub use request::ServerRequest;
 
-use fault::{Fault, FaultKind};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::{self, PemObject};
+use std::path::Path;
 
-/// An error from parsing a certificate or private key.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
-    /// The PEM text contains no certificate.
-    #[error("no certificate in it")]
-    NoCertificate,
-    /// A PEM block is malformed.
-    #[error("broken PEM: {0}")]
-    Pem(String),
-    /// A certificate is malformed.
-    #[error("broken certificate: {0}")]
-    Certificate(String),
-    /// The private key is missing, malformed or of an unsupported type.
-    #[error("no readable private key")]
-    Key,
-}
+/// The result type of this crate.
+pub type Result<T> = std::result::Result<T, Error>;
 
-impl Fault for Error {
-    fn kind(&self) -> FaultKind {
-        FaultKind::Invalid
-    }
-}
+/// The size limit of a file, far above any real bundle.
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
-/// Parses all certificates in a PEM text, in order. Skips other blocks.
+/// Reads a file and parses it. Errors and their hints name the file.
 ///
 /// # Errors
-/// Fails if there is no certificate or one is malformed.
-pub fn parse_certificates(pem: &[u8]) -> Result<Vec<Certificate>, Error> {
-    let mut certificates = Vec::new();
-    for der in CertificateDer::pem_slice_iter(pem) {
-        let der = der.map_err(|error| Error::Pem(describe_pem_error(&error)))?;
-        certificates.push(Certificate::from_der(&der)?);
-    }
-    if certificates.is_empty() { Err(Error::NoCertificate) } else { Ok(certificates) }
-}
-
-/// Describes a PEM error. The library's own messages list the bytes of a marker or quote the content.
-fn describe_pem_error(error: &pem::Error) -> String {
-    match error {
-        pem::Error::MissingSectionEnd { .. } => "a block has no end".into(),
-        pem::Error::IllegalSectionStart { .. } => "a block begins with an invalid marker".into(),
-        pem::Error::Base64Decode(_) => "a block is not base64".into(),
-        other => other.to_string(),
-    }
+/// Fails if the file cannot be read, or `parse` fails.
+pub fn read_file<T>(path: &Path, parse: fn(&[u8]) -> Result<T>) -> Result<T> {
+    parse(&files::read(path, MAX_FILE_BYTES)?).map_err(|error| error.in_file(path))
 }

@@ -11,4 +11,4 @@ mod secret;
 
 pub use fault::{Fault, FaultKind, HintedError};
 pub use reason::FailureReason;
-pub use secret::SecretRef;
+pub use secret::{Locate, SecretFiles, SecretRef};

@@ -14,6 +14,40 @@ pub enum SecretRef {
     File(String),
 }
 
+/// A function from a path as a document has it to the path that is opened.
+pub type Locate<'a> = &'a dyn Fn(&str) -> String;
+
+/// A document, or a part of one, that names files with secrets, certificates or keys.
+pub trait SecretFiles {
+    /// Replaces the path of each such file.
+    fn map_paths(&mut self, locate: Locate);
+}
+
+impl SecretFiles for SecretRef {
+    fn map_paths(&mut self, locate: Locate) {
+        if let Self::File(path) = self {
+            *path = locate(path);
+        }
+    }
+}
+
+impl<T: SecretFiles> SecretFiles for Option<T> {
+    fn map_paths(&mut self, locate: Locate) {
+        if let Some(part) = self {
+            part.map_paths(locate);
+        }
+    }
+}
+
+impl SecretRef {
+    /// Replaces the path in a text of the form `file:PATH`, and leaves any other text alone.
+    pub fn map_path_in(text: &mut String, locate: Locate) {
+        if let Ok(Self::File(path)) = text.parse() {
+            *text = Self::File(locate(&path)).to_string();
+        }
+    }
+}
+
 impl FromStr for SecretRef {
     type Err = String;
 

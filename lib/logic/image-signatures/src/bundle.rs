@@ -99,8 +99,8 @@ fn pre_auth_encoding(payload_type: &str, payload: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    const PRIVATE_KEY: &str = include_str!("../tests/keys/openssl.key");
-    const OTHER_PUBLIC_KEY: &str = include_str!("../tests/keys/cosign.pub");
+    const PRIVATE_KEY: &[u8] = include_bytes!("../tests/keys/openssl.key");
+    const OTHER_PUBLIC_KEY: &[u8] = include_bytes!("../tests/keys/cosign.pub");
 
     #[test]
     fn bundle_verifies_only_for_its_image_and_key() {

@@ -1,6 +1,7 @@
-//! ECDSA P-256 keys in the PEM formats of cosign and openssl.
+//! ECDSA P-256 keys in the formats of cosign and openssl.
 
 use data_encoding::{BASE64, HEXLOWER};
+use fault::{Fault, FaultKind};
 use ring::digest::{SHA256, digest};
 use ring::rand::SystemRandom;
 use ring::signature::{
@@ -16,16 +17,38 @@ const P256_DER_PREFIX: [u8; 26] = [
 ];
 
 /// An error in parsing or using a key.
-#[derive(Debug)]
-pub struct KeyError(String);
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// The content has no key of the expected kind.
+    #[error(transparent)]
+    Format(#[from] x509::Error),
+    /// A private key is in SEC 1, which ring does not read for signatures.
+    #[error("the key is not in PKCS #8")]
+    NotPkcs8,
+    /// The key cannot be used.
+    #[error("{0}")]
+    Unusable(String),
+}
 
-impl std::fmt::Display for KeyError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
+impl Fault for KeyError {
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::Format(error) => error.hint(),
+            Self::NotPkcs8 => {
+                Some("convert it: openssl pkcs8 -topk8 -nocrypt -in FILE -out key.pem".to_owned())
+            }
+            Self::Unusable(_) => None,
+        }
     }
 }
 
-impl std::error::Error for KeyError {}
+fn unusable(reason: &str) -> KeyError {
+    KeyError::Unusable(reason.to_owned())
+}
 
 /// An ECDSA P-256 private key that signs image digests.
 #[derive(Debug)]
@@ -36,29 +59,28 @@ pub struct PrivateKey(EcdsaKeyPair);
 pub struct PublicKey(Vec<u8>);
 
 impl PrivateKey {
-    /// Parses a PEM key. `password` is used only if the key is encrypted.
+    /// Parses a key. `password` is used only if the key is encrypted.
     ///
     /// # Errors
     /// Fails if it is not a private key on P-256, or the password is wrong.
-    pub fn parse(pem: &str, password: &str) -> Result<Self, KeyError> {
-        let (label, der) = first_key_block(pem).ok_or_else(|| KeyError("no PEM key".to_owned()))?;
-        let der = match label {
-            "PRIVATE KEY" => der,
-            "ENCRYPTED SIGSTORE PRIVATE KEY" | "ENCRYPTED COSIGN PRIVATE KEY" => {
-                let decrypted_der = secretbox::decrypt(&der, password).map_err(KeyError)?;
-                let reason = "wrong password; it comes from $COSIGN_PASSWORD or --password";
-                decrypted_der.ok_or_else(|| KeyError(reason.to_owned()))?
+    pub fn parse(content: &[u8], password: &str) -> Result<Self, KeyError> {
+        let is_of_cosign =
+            |label: &str| ["ENCRYPTED SIGSTORE PRIVATE KEY", "ENCRYPTED COSIGN PRIVATE KEY"].contains(&label);
+        let der = if let Some(block) = x509::blocks(content).iter().find(|block| is_of_cosign(&block.label)) {
+            let decrypted_der = secretbox::decrypt(&block.der, password).map_err(KeyError::Unusable)?;
+            decrypted_der
+                .ok_or_else(|| unusable("wrong password; it comes from $COSIGN_PASSWORD or --password"))?
+        } else if !x509::has_private_key(content) && x509::PublicKey::parse_all(content).is_ok() {
+            return Err(unusable("this is a public key: signing needs the private one"));
+        } else {
+            let key = x509::PrivateKey::parse(content)?;
+            if key.is_sec1() {
+                return Err(KeyError::NotPkcs8);
             }
-            "PUBLIC KEY" => {
-                return Err(KeyError("this is a public key: signing needs the private one".to_owned()));
-            }
-            other => {
-                let hint = "convert it with `openssl pkcs8 -topk8 -nocrypt`";
-                return Err(KeyError(format!("`{other}` is not known here; {hint}")));
-            }
+            key.der().secret_der().to_vec()
         };
         let key_pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &der, &SystemRandom::new());
-        key_pair.map(Self).map_err(|_| KeyError("not an ECDSA key on P-256".to_owned()))
+        key_pair.map(Self).map_err(|_| unusable("not an ECDSA key on P-256"))
     }
 
     /// Signs a message. The signature is DER-encoded (RFC 3279 section 2.2.3).
@@ -66,7 +88,7 @@ impl PrivateKey {
         let signature = self.0.sign(&SystemRandom::new(), message);
         signature
             .map(|signature| signature.as_ref().to_vec())
-            .map_err(|_| KeyError("the system provides no random numbers".to_owned()))
+            .map_err(|_| unusable("the system provides no random numbers"))
     }
 
     /// Returns the key that verifies this key's signatures.
@@ -76,18 +98,14 @@ impl PrivateKey {
 }
 
 impl PublicKey {
-    /// Parses a PEM public key.
+    /// Parses the first public key.
     ///
     /// # Errors
     /// Fails if it is not a public key on P-256.
-    pub fn parse(pem: &str) -> Result<Self, KeyError> {
-        let (label, der) = first_key_block(pem).ok_or_else(|| KeyError("no PEM key".to_owned()))?;
-        match (label, der.strip_prefix(&P256_DER_PREFIX)) {
-            ("PUBLIC KEY", Some(point)) if point.len() == 65 => Ok(Self(point.to_vec())),
-            ("PUBLIC KEY", _) => Err(KeyError("not an ECDSA key on P-256".to_owned())),
-            _ => Err(KeyError(
-                "not a public key: extract it from the private key with `openssl pkey -pubout`".to_owned(),
-            )),
+    pub fn parse(content: &[u8]) -> Result<Self, KeyError> {
+        match x509::PublicKey::parse_all(content)?[0].der.strip_prefix(&P256_DER_PREFIX) {
+            Some(point) if point.len() == 65 => Ok(Self(point.to_vec())),
+            _ => Err(unusable("not an ECDSA key on P-256")),
         }
     }
 
@@ -106,31 +124,16 @@ impl PublicKey {
     }
 }
 
-/// Returns the label and DER content of the first PEM block (RFC 7468) that holds a key. openssl writes a
-/// block of curve parameters before it.
-fn first_key_block(pem: &str) -> Option<(&str, Vec<u8>)> {
-    let mut unparsed_pem = pem;
-    loop {
-        let (label, after) = unparsed_pem.split_once("-----BEGIN ")?.1.split_once("-----")?;
-        let (body, after) = after.split_once("-----END ")?;
-        unparsed_pem = after;
-        if label.ends_with("KEY") {
-            let base64_body: String = body.split_whitespace().collect();
-            return BASE64.decode(base64_body.as_bytes()).ok().map(|der| (label, der));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// Test-only key, generated by `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256`.
-    const OPENSSL_KEY: &str = include_str!("../tests/keys/openssl.key");
-    const OPENSSL_PUBLIC: &str = include_str!("../tests/keys/openssl.pub");
+    const OPENSSL_KEY: &[u8] = include_bytes!("../tests/keys/openssl.key");
+    const OPENSSL_PUBLIC: &[u8] = include_bytes!("../tests/keys/openssl.pub");
     /// Generated by cosign's own packages, with the password `s3cret`.
-    const COSIGN_KEY: &str = include_str!("../tests/keys/cosign.key");
-    const COSIGN_PUBLIC: &str = include_str!("../tests/keys/cosign.pub");
+    const COSIGN_KEY: &[u8] = include_bytes!("../tests/keys/cosign.key");
+    const COSIGN_PUBLIC: &[u8] = include_bytes!("../tests/keys/cosign.pub");
 
     #[test]
     fn public_key_verifies_signatures_of_its_private_key() {
@@ -147,12 +150,11 @@ mod tests {
     #[test]
     fn key_errors_name_the_cause() {
         let parse_error =
-            |pem: &str, password: &str| PrivateKey::parse(pem, password).map(|_| ()).unwrap_err().to_string();
+            |key: &[u8], password: &str| PrivateKey::parse(key, password).unwrap_err().to_string();
         assert!(parse_error(COSIGN_KEY, "S3cret").contains("wrong password"));
         assert!(parse_error(OPENSSL_PUBLIC, "").contains("public key"));
-        assert!(parse_error("", "").contains("no PEM key"));
-        assert!(parse_error(&OPENSSL_KEY.replace("PRIVATE", "EC PRIVATE"), "").contains("openssl pkcs8"));
-        assert!(PublicKey::parse(OPENSSL_KEY).map(|_| ()).unwrap_err().to_string().contains("-pubout"));
-        assert!(PublicKey::parse("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----").is_err());
+        assert!(parse_error(b"", "").contains("no private key"));
+        assert!(PublicKey::parse(OPENSSL_KEY).unwrap_err().hint().unwrap().contains("-pubout"));
+        assert!(PublicKey::parse(b"-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----").is_err());
     }
 }

@@ -29,7 +29,11 @@ impl Fault for Error {
     }
 
     fn hint(&self) -> Option<String> {
-        if let Self::Files(error) = self { error.hint() } else { None }
+        match self {
+            Self::Files(error) => error.hint(),
+            Self::Certificate(error) => error.hint(),
+            Self::Invalid(_) | Self::Random => None,
+        }
     }
 }
 

@@ -94,7 +94,7 @@ struct StoreArgs {
 
 impl StoreArgs {
     fn open(&self) -> cli::Result<(Platform, Offsite, Store)> {
-        let platform = self.file.parse_document(platform::parse)?;
+        let platform = self.file.parse_with_secrets(platform::parse)?;
         let missing = || Error::invalid(format!("reading {}", self.file), "it has no cluster.backup.offsite");
         let offsite = platform.offsite().cloned().ok_or_else(missing)?;
         let store = Store::open(&offsite, platform.logins.get("backup"), self)?;

@@ -1,9 +1,8 @@
 //! Parses and validates the input document, and loads the secrets that it refers to.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
-use cli::{Context, Error, Result};
+use cli::{Error, Input, Result};
 use yaml::{Field, Problem, Problems, Value};
 
 use crate::MAX_DOCUMENT_BYTES;
@@ -138,11 +137,13 @@ pub(crate) struct Secret {
     pub(crate) value: String,
 }
 
-pub(crate) fn load_secrets(parameters: &[Parameter]) -> Result<BTreeMap<String, Secret>> {
+pub(crate) fn load_secrets(parameters: &[Parameter], document: &Input) -> Result<BTreeMap<String, Secret>> {
     let mut secrets = BTreeMap::new();
     for parameter in parameters {
         let Content::Secret(source) = &parameter.content else { continue };
-        let secret_value = read_secret(source)?;
+        let mut located = source.clone();
+        document.locate_secrets(&mut located);
+        let secret_value = read_secret(&located)?;
         if let Some(reason) = value_error(&secret_value, parameter.pattern.as_deref()) {
             return Err(Error::invalid(
                 format!("reading the secret {source} for {}", parameter.name),
@@ -155,12 +156,10 @@ pub(crate) fn load_secrets(parameters: &[Parameter]) -> Result<BTreeMap<String, 
 }
 
 fn read_secret(source: &fault::SecretRef) -> Result<String> {
-    let fault::SecretRef::File(path) = source else { return cli::read_secret(source) };
-    let context = format!("reading the secret {source}");
-    let bytes = files::read(Path::new(path), MAX_DOCUMENT_BYTES).context(&context)?;
-    let secret_text = String::from_utf8(bytes)
-        .map_err(|_| Error::invalid(&context, "not text").hint("save it as UTF-8"))?;
-    Ok(trim_single_line(secret_text.strip_prefix('\u{feff}').unwrap_or(&secret_text)).to_owned())
+    match source {
+        fault::SecretRef::File(_) => Ok(trim_single_line(&cli::read_secret_text(source)?).to_owned()),
+        fault::SecretRef::Env(_) => cli::read_required_secret(source),
+    }
 }
 
 /// Strips the line ending from a single line. Multi-line text is unchanged, because a private key needs its

@@ -197,7 +197,7 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
         let objects = objects.collect();
         let objects_by_name =
             parameters.iter().map(|parameter| (parameter.name.clone(), parameter.desired_object())).collect();
-        parsed_document.replace((objects_by_name, document::load_secrets(&parameters)?));
+        parsed_document.replace((objects_by_name, document::load_secrets(&parameters, input)?));
         Ok(objects)
     })
 }

@@ -9,8 +9,9 @@ use std::thread;
 use std::time::Instant;
 
 use cli::{Context, Error, HostPort};
+use fault::Fault;
 use probe::{Cause, Failure, Phase, Target, Trust};
-use x509::{Certificate, CertificateSource};
+use x509::{Certificate, CertificateSource, parse_certificates};
 
 use crate::static_pods::{self, FileInUse};
 use crate::superseded;
@@ -104,12 +105,9 @@ impl Scan {
         }
         let mut scan = Self::default();
         if let Some(path) = expected {
-            let context = "reading what servers should show";
-            let pem = files::read(path, MAX_FILE_BYTES).context(context)?;
-            let leaf = x509::parse_certificates(&pem)
-                .context(format!("reading {}", path.display()))?
-                .into_iter()
-                .next();
+            let certificates =
+                x509::read_file(path, parse_certificates).context("reading what servers should show")?;
+            let leaf = certificates.into_iter().next();
             scan.expected_certificate = leaf.map(|leaf| (path.to_owned(), leaf));
         }
         let mut servers = Vec::new();
@@ -204,7 +202,11 @@ impl Scan {
                     self.chains.push(ChainEntry { source, origin, source_index, chain });
                 }
                 Err(_) if is_other_pem && !is_explicit => {}
-                Err(error) => self.errors.push(format!("{source}: {error}")),
+                Err(error) => {
+                    let error = error.in_file(path);
+                    let hint = error.hint().map(|hint| format!("; {hint}")).unwrap_or_default();
+                    self.errors.push(format!("{error}{hint}"));
+                }
             }
         } else if is_explicit || file_text.contains("clusters") {
             match x509::kubeconfig_certificates(&file_text) {
@@ -289,17 +291,6 @@ fn fetch_chain(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>,
     match chain.map_err(|error| invalid_error(&error))? {
         empty if empty.is_empty() => Err(FetchError::Invalid("the server presents no certificate".into())),
         chain => Ok(chain),
-    }
-}
-
-/// Parses PEM certificates, or a single certificate in DER.
-fn parse_certificates(content: &[u8]) -> Result<Vec<Certificate>, x509::Error> {
-    match content.first() {
-        // DER starts with the SEQUENCE tag. That byte is also ASCII `0`, hence the test for binary content.
-        Some(0x30) if !content.is_ascii() => {
-            Certificate::from_der(content).map(|certificate| vec![certificate])
-        }
-        _ => x509::parse_certificates(content),
     }
 }
 

@@ -1,10 +1,11 @@
 //! Downloads a file over HTTP, or a chart with helm.
 
+use std::io::Write;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
-use http_client::{Client, Options, Proxy};
+use http_client::{Client, Options, Proxy, Trust};
 use http_options::{ProxyArgs, TlsArgs};
 use platform::Platform;
 use process::{Retry, RunOptions};
@@ -117,7 +118,12 @@ impl<'a> Fetcher<'a> {
         let mut helm = Command::new("helm");
         helm.args(["pull", "--version", version, "--destination"]).arg(directory.path());
         helm.args(repo.iter().flat_map(|repo| ["--repo", repo]));
-        helm.args(self.tls.ca_file.iter().flat_map(|file| ["--ca-file".as_ref(), file.as_os_str()]));
+        // helm reads only strict PEM.
+        let mut ca_file = tempfile::NamedTempFile::new().context(&context)?;
+        if let Trust::Ca(pem) = &self.options.trust {
+            ca_file.write_all(pem).context(&context)?;
+            helm.arg("--ca-file").arg(ca_file.path());
+        }
         let location = repo.unwrap_or(name);
         match self.proxy(location) {
             Proxy::Forced(proxy) => drop(

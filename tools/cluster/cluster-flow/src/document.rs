@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Input};
+use fault::SecretFiles;
 use platform::{Addon, Failover, Platform};
 use serde_json::Map;
 
@@ -12,6 +13,8 @@ pub(crate) struct Document {
     /// The directory to which the document's paths are relative.
     directory: PathBuf,
     pub(crate) text: String,
+    /// The text for local commands that read a copy elsewhere: its secrets have absolute paths.
+    pub(crate) local_text: String,
     /// The text that the hosts get.
     pub(crate) host_text: String,
     /// The content, with resolved paths.
@@ -29,10 +32,21 @@ impl Document {
         } else {
             text.clone()
         };
+        let as_written = platform.clone();
+        let input = Input::File(path.to_owned());
+        platform.map_paths(&|path| {
+            let located = input.locate(path);
+            std::path::absolute(&located).map_or(located, |path| path.display().to_string())
+        });
+        let local_text = if platform == as_written {
+            text.clone()
+        } else {
+            serde_json::to_string(&platform).invalid("printing the document")?
+        };
         let mut directory = std::path::absolute(path).context("locating the document")?;
         directory.pop();
         platform.resolve_paths(&directory);
-        Ok(Self { path: path.display().to_string(), directory, text, host_text, platform })
+        Ok(Self { path: path.display().to_string(), directory, text, local_text, host_text, platform })
     }
 
     pub(crate) fn resolve(&self, path: &str) -> String {

@@ -23,6 +23,7 @@ const MAX_PARENT_BYTES: usize = 24;
 const ID_LENGTH: usize = 10;
 const DIR_PREFIX: &str = "tmp.";
 const SNAPSHOT: &str = "snapshot.yaml";
+const VERBATIM_COPY: &str = "verbatim.yaml";
 
 /// The run's private directory, which is removed at its end.
 pub(crate) struct WorkDir {
@@ -36,7 +37,8 @@ impl WorkDir {
         let parent = Some(std::env::temp_dir()).filter(|parent| parent.as_os_str().len() <= MAX_PARENT_BYTES);
         let dir = private_dir(parent.as_deref().unwrap_or(Path::new("/tmp")), DIR_PREFIX)?;
         let mut work = Self { dir, originals: BTreeMap::new() };
-        work.write_copy(SNAPSHOT, document.text.as_bytes(), &document.path)?;
+        work.write_copy(SNAPSHOT, document.local_text.as_bytes(), &document.path)?;
+        work.write_copy(VERBATIM_COPY, document.text.as_bytes(), &document.path)?;
         work.write_copy(&HostFile::document().local_name(), document.host_text.as_bytes(), &document.path)?;
         Ok(work)
     }
@@ -53,6 +55,11 @@ impl WorkDir {
     /// Returns the path of the complete document, for local commands.
     pub(crate) fn snapshot(&self) -> String {
         self.path(SNAPSHOT)
+    }
+
+    /// Returns the path of the document as it is written, for local commands whose findings name its lines.
+    pub(crate) fn verbatim_copy(&self) -> String {
+        self.path(VERBATIM_COPY)
     }
 
     /// Creates a subdirectory, and returns its path.
@@ -176,7 +183,8 @@ impl Run {
     /// Runs a program, whatever its status, and prints its messages.
     pub(crate) fn try_local(&mut self, command: &[impl AsRef<str>]) -> Outcome<Reply> {
         let reply = self.local_silently(command, None)?;
-        self.report.messages(&reply.messages.replace(&self.work.snapshot(), &self.document.path));
+        let messages = reply.messages.replace(&self.work.verbatim_copy(), &self.document.path);
+        self.report.messages(&messages.replace(&self.work.snapshot(), &self.document.path));
         Ok(reply)
     }
 

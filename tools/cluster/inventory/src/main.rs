@@ -181,7 +181,7 @@ impl SelectionArgs {
 
 /// Reads the document, and makes its paths absolute, so that its host records work in any directory.
 fn read_with_paths(file: &Input) -> cli::Result<Platform> {
-    let mut platform = file.parse_document(platform::parse)?;
+    let mut platform = file.parse_with_secrets(platform::parse)?;
     if let Input::File(path) = file {
         let path = std::path::absolute(path).context("locating the document")?;
         platform.resolve_paths(path.parent().unwrap_or(&path));
@@ -226,9 +226,10 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     match command {
         Command::Validate { file } => validate(file),
         Command::Normalise { file } => {
-            print_value(&value::to_normalised_json(&file.parse_document(platform::parse)?)?, out)
+            print_value(&value::to_normalised_json(&file.parse_with_secrets(platform::parse)?)?, out)
         }
-        Command::Get { path, file } => match value::lookup(&file.parse_document(platform::parse)?, path)? {
+        Command::Get { path, file } => match value::lookup(&file.parse_with_secrets(platform::parse)?, path)?
+        {
             Some(node) => print_value(&node, out),
             None => Ok(Answer::No),
         },

@@ -132,6 +132,13 @@ impl DocumentArgs {
         self.only.map_or_else(|| Kind::ALL.to_vec(), |kind| vec![kind])
     }
 
+    /// Returns a copy for reading the secrets. What hosts get of the document does not depend on its directory.
+    fn with_located_secrets(&self, platform: &Platform) -> Platform {
+        let mut located = platform.clone();
+        self.file.locate_secrets(&mut located);
+        located
+    }
+
     fn directory(&self) -> &Path {
         match &self.file {
             Input::File(path) => path.parent().unwrap_or(Path::new(".")),
@@ -165,7 +172,11 @@ impl TargetArgs {
     fn load(&self) -> cli::Result<Target> {
         let platform: Platform = self.document.file.parse_document(platform::parse)?;
         let host = self.target.find_host(&platform)?;
-        let sources = Sources::new(&platform, self.document.directory(), self.files.as_deref());
+        let sources = Sources::new(
+            &self.document.with_located_secrets(&platform),
+            self.document.directory(),
+            self.files.as_deref(),
+        );
         let setting = Setting {
             platform: &platform,
             host,
@@ -211,7 +222,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Stage { out: directory, snapshot, document } => {
             let platform = snapshot.as_ref().unwrap_or(&document.file).parse_document(platform::parse)?;
-            Sources::new(&platform, document.directory(), None).stage(&document.kinds(), directory)?;
+            Sources::new(&document.with_located_secrets(&platform), document.directory(), None)
+                .stage(&document.kinds(), directory)?;
             Ok(Answer::Yes)
         }
         Command::Check(options) => check(options, out),

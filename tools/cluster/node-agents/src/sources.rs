@@ -3,7 +3,7 @@
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use cli::{Context, Error, Result};
+use cli::{Context, Error, Input, Result};
 use fault::SecretRef;
 use files::Attributes;
 use platform::{Login, Platform};
@@ -33,6 +33,10 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 
 enum Origin {
     Secret(String),
+    /// A file of which hosts get only the certificates.
+    Ca(PathBuf),
+    /// A file of which hosts get only the public keys of age.
+    Recipients(PathBuf),
     File(PathBuf),
 }
 
@@ -45,14 +49,14 @@ pub(crate) struct Sources<'a> {
 impl<'a> Sources<'a> {
     pub(crate) fn new(platform: &Platform, document_dir: &Path, staged_dir: Option<&'a Path>) -> Self {
         let secret = |login: Option<&Login>| Some(Origin::Secret(login?.secret()?.to_owned()));
-        let ca = |login: Option<&Login>| Some(Origin::File(login?.ca_file.as_ref()?.into()));
+        let ca = |login: Option<&Login>| Some(Origin::Ca(login?.ca_file.as_ref()?.into()));
         let mut origins = Vec::new();
         if let Some(monitoring) = &platform.monitoring {
             origins.push((Kind::Monitoring, PSK, Some(Origin::Secret(monitoring.psk.clone()))));
             origins.push((
                 Kind::Monitoring,
                 URLS_CA,
-                monitoring.ca_file.as_ref().map(|path| Origin::File(path.into())),
+                monitoring.ca_file.as_ref().map(|path| Origin::Ca(path.into())),
             ));
             if let Some(notify) = &monitoring.notify {
                 let login = platform.logins.get("mail").filter(|_| notify.mail.is_some());
@@ -76,7 +80,7 @@ impl<'a> Sources<'a> {
             }
         }
         if platform.logging.is_some() {
-            let server_ca = platform.shipper_ca_file().map(|path| Origin::File(path.into()));
+            let server_ca = platform.shipper_ca_file().map(|path| Origin::Ca(path.into()));
             origins.extend([
                 (Kind::Logging, SHIPPER_SECRET, secret(platform.shipper_login())),
                 (Kind::Logging, SHIPPER_CA, server_ca),
@@ -87,7 +91,11 @@ impl<'a> Sources<'a> {
             origins.extend([
                 (Kind::Backup, BACKUP_SECRET, secret(login)),
                 (Kind::Backup, BACKUP_CA, ca(login)),
-                (Kind::Backup, BACKUP_RECIPIENTS, Some(Origin::File(offsite.recipients_file.clone().into()))),
+                (
+                    Kind::Backup,
+                    BACKUP_RECIPIENTS,
+                    Some(Origin::Recipients(offsite.recipients_file.clone().into())),
+                ),
             ]);
         }
         let mut origins: Vec<_> =
@@ -97,7 +105,7 @@ impl<'a> Sources<'a> {
             let [secret_path, ca_path] = own_bmc_paths(name);
             origins.extend([
                 (Kind::Monitoring, secret_path, bmc.password.map(Origin::Secret)),
-                (Kind::Monitoring, ca_path, bmc.ca_file.map(|path| Origin::File(path.into()))),
+                (Kind::Monitoring, ca_path, bmc.ca_file.map(|path| Origin::Ca(path.into()))),
             ]);
         }
         let origins = origins.into_iter().filter_map(|(kind, path, origin)| Some((kind, path, origin?)));
@@ -113,7 +121,9 @@ impl<'a> Sources<'a> {
         Ok(Some(match (self.staged_dir, origin) {
             (Some(directory), _) => read_file(&directory.join(file_name(path)))?,
             (None, Origin::File(file)) => read_file(file)?,
-            (None, Origin::Secret(reference)) => read_secret(reference, path == PSK)?.into_bytes(),
+            (None, Origin::Ca(file)) => read_ca(file)?.into_bytes(),
+            (None, Origin::Recipients(file)) => read_recipients(file)?.into_bytes(),
+            (None, Origin::Secret(reference)) => read_secret(reference, path)?.into_bytes(),
         }))
     }
 
@@ -131,12 +141,21 @@ impl<'a> Sources<'a> {
                 }
                 // A site may provide these on the poller itself.
                 Err(error) if path.starts_with(OWN_BMC_PREFIX) => {
-                    cli::warn(format!("{error}; the poller of the BMCs must already have it"));
+                    let message = format!("{error}; the poller of the BMCs must already have it");
+                    match error.hint_text() {
+                        Some(hint) => cli::warn_with_hint(message, hint),
+                        None => cli::warn(message),
+                    }
                 }
                 Err(error) => problems.push(error),
             }
         }
-        if problems.is_empty() { Ok(()) } else { Err(Error::invalid_all("", problems)) }
+        let hints: Vec<_> = problems.iter().filter_map(Error::hint_text).collect();
+        match (problems.is_empty(), hints.is_empty()) {
+            (true, _) => Ok(()),
+            (false, true) => Err(Error::invalid_all("", &problems)),
+            (false, false) => Err(Error::invalid_all("", &problems).hint(hints.join("; "))),
+        }
     }
 }
 
@@ -149,16 +168,49 @@ fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-fn read_secret(reference: &str, is_psk: bool) -> Result<String> {
+fn read_ca(file: &Path) -> Result<String> {
+    let bundle = x509::Bundle::read(file).context("reading")?;
+    for omission in bundle.omissions() {
+        cli::warn_once(
+            format!("{}: {omission}", file.display()),
+            "keep only the CA's certificates in this file",
+        );
+    }
+    Ok(bundle.to_pem())
+}
+
+fn read_recipients(file: &Path) -> Result<String> {
+    let text = Input::File(file.to_owned()).read_text(MAX_FILE_BYTES)?;
+    let keys: Vec<_> =
+        text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    if keys.is_empty()
+        || !keys
+            .iter()
+            .all(|key| key.starts_with("age1") && key.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+    {
+        let context = format!("reading {}", file.display());
+        return Err(Error::invalid(context, "expected only public keys, which start with age1")
+            .hint("`age-keygen -y FILE` prints the public key of a private one"));
+    }
+    Ok(keys.join("\n") + "\n")
+}
+
+/// Reads the secret for a path on the host.
+fn read_secret(reference: &str, path: &str) -> Result<String> {
     let context = format!("reading the secret {reference}");
     let source: SecretRef = reference.parse().map_err(|reason| Error::invalid(&context, reason))?;
-    let secret = cli::read_secret(&source)?;
+    let is_of_bmc = path == BMC_SECRET || path.starts_with(OWN_BMC_PREFIX);
+    // IPMI has logins without a password.
+    if is_of_bmc && cli::read_secret_text(&source)?.trim().is_empty() {
+        return cli::read_secret(&source);
+    }
+    let secret = cli::read_shared_password(&source)?;
     let is_key = |key: &str| {
         (32..=512).contains(&key.len())
             && key.len().is_multiple_of(2)
             && key.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
-    if !is_psk {
+    if path != PSK {
         Ok(secret)
     } else if is_key(secret.trim()) {
         Ok(format!("{}\n", secret.trim()))

@@ -353,6 +353,7 @@ impl ConfigArgs {
             let text = Input::File(path.clone()).read_text(MAX_SECRETS_BYTES)?;
             desired_config.registry_secrets =
                 serde_json::from_str(&text).invalid("reading --registry-secrets")?;
+            desired_config.parse_registry_cas().context("reading a CA of --registry-secrets")?;
         }
         let mut evaluation =
             evaluation::inspect(&machine, host, &desired_config).context("looking at the machine")?;

@@ -1,8 +1,8 @@
 //! Merge requests of GitLab (<https://docs.gitlab.com/api/merge_requests/>).
 
 use cli::{Backoff, Context, Error, RunContext};
-use fault::{FailureReason, Fault, FaultKind, SecretRef};
-use http_client::{Client, Options, Request, Token, percent_encode};
+use fault::{FailureReason, Fault, FaultKind};
+use http_client::{Client, Options, Request, percent_encode};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -55,8 +55,7 @@ impl<'a> MergeRequestClient<'a> {
         };
         let options = server.tls.client_options(&server.proxy)?;
         let token = match &server.token {
-            Some(SecretRef::File(path)) => Some(Token::File(path.into())),
-            Some(source) => Some(Token::Text(cli::read_secret(source)?)),
+            Some(source) => Some(http_options::bearer_token(source)?),
             None => None,
         };
         let client = Client::new(&Options { token, ..options }).context("asking GitLab")?;

@@ -1,6 +1,9 @@
 //! Passes the TLS and proxy options on to Git, which makes its own connections.
 
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::Write;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -9,6 +12,7 @@ use cli::{Context, Error};
 use connection::tls::Trust;
 use connection::{Address, Proxy, ProxyUrl};
 use fault::FailureReason;
+use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use crate::server::ServerArgs;
 
@@ -35,6 +39,8 @@ pub(crate) struct GitTransport {
     proxy: Option<ProxyUrl>,
     /// The certificates of `--ca-file` as PEM, the only format that Git reads.
     ca_pem: Option<Vec<u8>>,
+    /// The client certificate and its key as PEM, in a file without a name that Git opens through `/proc`.
+    identity_file: Option<File>,
 }
 
 impl GitTransport {
@@ -53,10 +59,14 @@ impl GitTransport {
             }
             _ => {}
         }
-        if let (Some(_), Some(certificate)) = (server.tls.identity()?, &server.tls.cert_file) {
-            let absolute = |path: &Path| std::path::absolute(path).context("reading the client certificate");
-            transport.set("GIT_SSL_CERT", absolute(certificate)?);
-            transport.set("GIT_SSL_KEY", absolute(server.tls.key_file.as_ref().unwrap_or(certificate))?);
+        if let Some(identity) = server.tls.identity()? {
+            let context = "passing the client certificate to Git";
+            let mut file = File::from(memfd_create("identity.pem", MFdFlags::MFD_CLOEXEC).invalid(context)?);
+            file.write_all(&identity.into_pem()).context(context)?;
+            let path = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+            transport.set("GIT_SSL_CERT", &path);
+            transport.set("GIT_SSL_KEY", path);
+            transport.identity_file = Some(file);
         }
         let setting = server.proxy.proxy()?;
         let proxy = match (&setting, &http_server) {

@@ -1,6 +1,6 @@
 //! Authenticates webhook requests by token or signature.
 
-use cli::{Error, read_secret};
+use cli::{Error, read_required_secret};
 use fault::SecretRef;
 use gitlab_hook::{SignatureHeaders, WebhookKey};
 use hyper::header::{HeaderMap, HeaderValue};
@@ -24,7 +24,7 @@ pub(crate) struct Authenticator {
 impl Authenticator {
     pub(crate) fn new(tokens: &[SecretRef]) -> cli::Result<Self> {
         let load_key = |source: &SecretRef| {
-            WebhookKey::new(&read_secret(source)?)
+            WebhookKey::new(&read_required_secret(source)?)
                 .map_err(|reason| Error::invalid(format!("reading the secret {source}"), reason))
         };
         let keys = tokens.iter().map(load_key).collect::<cli::Result<_>>()?;

@@ -267,8 +267,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let rules = args.rules();
     let registry_config = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
     let registries = registry::Registries::new(registry_config).context("reading arguments")?;
-    let key = args.key.as_ref().map(cli::read_secret).transpose()?;
-    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().invalid("reading --key")?;
+    let key = args.key.as_ref().map(cli::read_secret_bytes).transpose()?;
+    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().context("reading --key")?;
     let options = SelectOptions {
         key: key.as_ref(),
         rolled_back: &args.rolled_back,

@@ -172,7 +172,7 @@ fn read_key(args: &Args) -> cli::Result<Option<PrivateKey>> {
         ));
     }
     let password = std::env::var("COSIGN_PASSWORD").unwrap_or_default();
-    PrivateKey::parse(&cli::read_secret(source)?, &password).map(Some).invalid(context)
+    PrivateKey::parse(&cli::read_secret_bytes(source)?, &password).map(Some).context(context)
 }
 
 /// Lists the signatures and attestations to copy. A source that refuses to list them still yields its image.

@@ -97,7 +97,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (Command::Sign { target, .. } | Command::Verify { target }) = &args.command;
     let digest = target.digest()?;
-    let pem = cli::read_secret(&target.key)?;
+    let pem = cli::read_secret_bytes(&target.key)?;
     let context = match &target.key {
         SecretRef::File(path) => format!("reading the key {path}"),
         SecretRef::Env(name) => format!("reading the key ${name}"),
@@ -108,14 +108,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 Some(source) => cli::read_secret(source)?,
                 None => std::env::var("COSIGN_PASSWORD").unwrap_or_default(),
             };
-            let private_key = PrivateKey::parse(&pem, &password).invalid(context)?;
+            let private_key = PrivateKey::parse(&pem, &password).context(context)?;
             let signatures = Signatures::new(target.repository(Permission::Push)?, &target.image, digest);
             let status =
                 signatures.add(&private_key).map_err(|error| target.registry_error("signing", error))?;
             (private_key.public().id(), status)
         }
         Command::Verify { .. } => {
-            let public_key = PublicKey::parse(&pem).invalid(context)?;
+            let public_key = PublicKey::parse(&pem).context(context)?;
             let signatures = Signatures::new(target.repository(Permission::Pull)?, &target.image, digest);
             let status =
                 signatures.verify(&public_key).map_err(|error| target.registry_error("verifying", error))?;

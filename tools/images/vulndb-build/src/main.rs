@@ -216,8 +216,8 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     }
     let path = cli::cache_path(args.output.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let Some(reference) = &args.pull else { return build(args, &path, out) };
-    let key = args.key.as_ref().map(cli::read_secret).transpose()?;
-    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().invalid("reading --key")?;
+    let key = args.key.as_ref().map(cli::read_secret_bytes).transpose()?;
+    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().context("reading --key")?;
     create_default_dir(args, &path)?;
     let Some(record) = artifact::pull(&registries(args)?, reference, &path, key.as_ref())? else {
         return Ok(Answer::No);
@@ -334,5 +334,5 @@ fn signing_key(args: &Args) -> cli::Result<Option<PrivateKey>> {
         Some(source) => cli::read_secret(source)?,
         None => std::env::var("COSIGN_PASSWORD").unwrap_or_default(),
     };
-    PrivateKey::parse(&cli::read_secret(source)?, &password).map(Some).invalid("reading --key")
+    PrivateKey::parse(&cli::read_secret_bytes(source)?, &password).map(Some).context("reading --key")
 }

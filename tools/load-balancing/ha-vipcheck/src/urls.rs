@@ -37,7 +37,7 @@ pub(crate) struct UrlResult {
 impl UrlChecker {
     pub(crate) fn new(urls: &[String], args: &Args, deadline: Instant) -> cli::Result<Self> {
         let trust = match &args.cacert {
-            Some(file) => Trust::ca_file(file).invalid("reading --cacert")?,
+            Some(file) => Trust::ca_file(file).context("reading --cacert")?,
             None if args.insecure => Trust::Insecure,
             None if urls.iter().any(|url| url.starts_with("https:")) => {
                 return Err(cli::Error::invalid("reading arguments", "an https URL needs --cacert").hint(

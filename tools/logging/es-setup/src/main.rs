@@ -157,7 +157,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
     let read_document = |input: &Input| {
-        let parsed_document = input.parse_document(document::parse)?;
+        let mut parsed_document = input.parse_document(document::parse)?;
+        if let Some((_, password)) = &mut parsed_document.shipper {
+            input.locate_secrets(password);
+        }
         if parsed_document.streams.is_empty() {
             return Err(Error::invalid(format!("reading {input}"), "no streams"));
         }
@@ -172,7 +175,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let open_store = |options: &ServerOptions, limits: &RunContext| {
         let (admin, document) = (options.server.client(limits)?, document.take());
         if let Some((user, location)) = &document.shipper {
-            let password = cli::read_secret(location)?;
+            let password = cli::read_shared_password(location)?;
             let client = options.server.client_as(user, &password, limits)?;
             user_updates
                 .replace(Some((shipper::plan(&admin, &client, &document, user, &password)?, admin.clone())));

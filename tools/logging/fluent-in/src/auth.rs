@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cli::read_secret;
+use cli::{read_required_secret, read_secret};
 use data_encoding::HEXLOWER;
 use fluent::{Hello, Login, Ping, Pong};
 use ring::rand::{SecureRandom, SystemRandom};
@@ -24,11 +24,13 @@ impl Authenticator {
     pub(crate) fn new(args: &AuthArgs) -> cli::Result<Self> {
         let hostname = cli::host_name(args.host.as_deref())?;
         let login = |user: &crate::User| {
-            Ok(Login { user: user.name.clone(), password: read_secret(&user.password)? })
+            Ok(Login { user: user.name.clone(), password: read_required_secret(&user.password)? })
         };
+        // Without users, an empty key would admit every client.
+        let read_key = if args.users.is_empty() { read_required_secret } else { read_secret };
         Ok(Self {
             hostname,
-            shared_key: args.shared_key.as_ref().map(read_secret).transpose()?.unwrap_or_default(),
+            shared_key: args.shared_key.as_ref().map(read_key).transpose()?.unwrap_or_default(),
             users: args.users.iter().map(login).collect::<cli::Result<_>>()?,
             requires_handshake: args.shared_key.is_some() || !args.users.is_empty(),
             tls: args.tls.config()?,

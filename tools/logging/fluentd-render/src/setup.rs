@@ -1,17 +1,15 @@
 //! Derives the template variables from the options and the platform document.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use cli::Error;
+use cli::{Context, Error};
 use platform::{Login, Platform};
 use serde::Serialize;
 
 const RENDER_CONTEXT: &str = "rendering";
 const DEFAULT_INDEX: &str = "logs-pods-default";
 const DEFAULT_SECRET: &str = "node-logs";
-/// Maximum size of `--ca-file`: enough for a certificate chain.
-const MAX_CA_BYTES: u64 = 64 << 10;
 
 /// Settings that are not part of the platform document.
 #[derive(Debug, clap::Args)]
@@ -145,7 +143,7 @@ impl Setup {
             .any(|url| url.trim_end_matches('/') == urls[0].trim_end_matches('/'));
         let ca_file =
             options.ca_file.clone().or_else(|| is_own_server.then(|| document_ca_file(platform))?);
-        let ca = ca_file.map(read_ca).transpose()?;
+        let ca = ca_file.as_deref().map(read_ca).transpose()?;
         let (secret, is_token) =
             if is_own_server { resolve_secret(platform, options) } else { (options.secret.clone(), false) };
         // The Fluentd image expects its configuration in `/fluentd/etc`.
@@ -197,13 +195,10 @@ fn document_ca_file(platform: &Platform) -> Option<PathBuf> {
     None
 }
 
-fn read_ca(path: PathBuf) -> cli::Result<String> {
-    let context = format!("reading {}", path.display());
-    let ca_pem = cli::Input::File(path).read_text(MAX_CA_BYTES)?;
-    if ca_pem.contains("PRIVATE KEY") || !ca_pem.contains("-----BEGIN CERTIFICATE-----") {
-        return Err(Error::invalid(context, "this file does not only contain certificates"));
-    }
-    Ok(ca_pem)
+fn read_ca(path: &Path) -> cli::Result<String> {
+    let bundle = x509::Bundle::read(path).context("reading the CA")?;
+    bundle.omissions().for_each(|omission| cli::warn(format!("{}: {omission}", path.display())));
+    Ok(bundle.to_pem())
 }
 
 /// Returns the name of the Secret with the login, and whether that is a token. Says what the user must create.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cli::{Duration, Error, RunContext, read_secret};
+use cli::{Duration, RunContext, read_secret};
 use fault::SecretRef;
 use metric_options::SnmpLogin;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
@@ -94,8 +94,5 @@ pub(crate) fn read_credentials(login: &SnmpLogin) -> cli::Result<Credentials> {
 }
 
 fn read_password<P: Copy>((protocol, source): &(P, SecretRef)) -> cli::Result<(P, String)> {
-    match read_secret(source)? {
-        text if text.is_empty() => Err(Error::invalid(format!("reading the secret {source}"), "it is empty")),
-        text => Ok((*protocol, text)),
-    }
+    Ok((*protocol, cli::read_required_secret(source)?))
 }

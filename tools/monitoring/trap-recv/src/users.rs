@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::{Error, Input, Result, read_secret};
+use cli::{Input, Result};
 use fault::SecretRef;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use yaml::{Field, Problem, Problems};
@@ -30,11 +30,10 @@ struct User {
 impl Users {
     pub(crate) fn read(file: &Input) -> Result<Self> {
         let users_file = file.parse_document(parse)?;
-        let read_secret = |source: &SecretRef| match read_secret(source)? {
-            text if text.is_empty() => {
-                Err(Error::invalid(format!("reading the secret {source}"), "it is empty"))
-            }
-            text => Ok(text),
+        let read_secret = |source: &SecretRef| {
+            let mut source = source.clone();
+            file.locate_secrets(&mut source);
+            cli::read_required_secret(&source)
         };
         let logins = users_file.users.iter().map(|user| {
             let password = user.password.as_ref().map(|(_, source)| read_secret(source)).transpose()?;

@@ -294,10 +294,7 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
     for (name, source) in
         macro_secrets.chain(options.snmp_v3.secrets().map(|(name, source)| (name as &str, source)))
     {
-        let secret_text = read_secret(source)?;
-        if secret_text.is_empty() {
-            return Err(Error::invalid(format!("reading the secret {source}"), "it is empty"));
-        }
+        let secret_text = cli::read_required_secret(source)?;
         secrets.insert(name.to_owned(), secret_text);
     }
     let server = Server::open(&options.url, &options.access, cycle)?;

@@ -14,9 +14,6 @@ pub(crate) const DATA_DIR: &str = "/srv/bareplane";
 /// The size limit of a `ConfigMap`.
 const MAX_SCHEMA_BYTES: u64 = 1 << 20;
 
-/// The URL parameters of databases and stores that name a file.
-const FILE_PARAMETERS: &str = "sslrootcert sslcert sslkey passfile ssl-ca ssl-cert ssl-key ssl_ca_certs ssl_certfile ssl_keyfile tlsCAFile tlsCertificateKeyFile";
-
 /// What a document needs from its surroundings. The maps lead from a file's name in its volume to its former path.
 #[derive(Default)]
 pub(crate) struct References {
@@ -198,16 +195,12 @@ impl References {
         self.secret(&mut secret);
         if let Some(secret) = secret {
             *url = secret.to_string();
-        } else if let Some((base, query)) = url.split_once('?') {
-            let relocate = |pair: &str| match pair.split_once('=') {
-                Some((name, path)) if FILE_PARAMETERS.split(' ').any(|known| known == name) => {
-                    let mut path = path.to_owned();
-                    self.secret_file(&mut path);
-                    format!("{name}={path}")
-                }
-                _ => pair.to_owned(),
-            };
-            *url = format!("{base}?{}", query.split('&').map(relocate).collect::<Vec<_>>().join("&"));
+        } else {
+            *url = pipeline::map_url_files(url, |path| {
+                let mut path = path.to_owned();
+                self.secret_file(&mut path);
+                path
+            });
         }
     }
 }

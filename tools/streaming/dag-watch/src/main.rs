@@ -54,7 +54,6 @@ use std::time::{Instant, SystemTime};
 use clap::Parser;
 use cli::{Context, Error, Out};
 use fault::Fault;
-use http_client::Token;
 use http_options::{ProxyArgs, TlsArgs, UrlArgs};
 use process::StopSignal;
 use serde_json::Value;
@@ -123,7 +122,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let base_url = args.url.first();
     let options = http_client::Options {
-        token: args.token_file.clone().map(Token::File),
+        token: args.token_file.as_deref().map(http_options::token_file),
         servers: args.url.all(),
         ..args.tls.client_options(&args.proxy)?
     };

@@ -169,7 +169,10 @@ fn local_values(
     }
     for (name, secret) in pipeline.sources.iter().flat_map(clean_command::hash_keys) {
         if is_used(&name) && is_needed(&name) {
-            values_by_name.insert(name, cli::read_secret(secret)?);
+            // As in record-clean, every byte but the line ends is part of the key.
+            let key = String::from_utf8(cli::read_secret_bytes(secret)?)
+                .map_err(|_| Error::invalid(format!("reading the key {secret}"), "not text"))?;
+            values_by_name.insert(name, key.trim_end_matches(['\r', '\n']).to_owned());
         }
     }
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());

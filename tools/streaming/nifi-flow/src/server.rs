@@ -53,7 +53,7 @@ impl ServerArgs {
     pub(crate) fn connect(&self) -> cli::Result<Api> {
         let deadline = Instant::now() + *self.timeout;
         let (Some(user), Some(password)) = (&self.user, &self.password) else {
-            return self.client(self.token_file.clone().map(Token::File), deadline);
+            return self.client(self.token_file.as_deref().map(http_options::token_file), deadline);
         };
         let context = format!("logging in to {}", self.url);
         if !self.url().starts_with("https:") {

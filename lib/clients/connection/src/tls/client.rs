@@ -9,12 +9,12 @@ use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use x509::Certificate;
 
-use super::authorities::Authorities;
-use super::certificate::{Certificate, common_name};
+use super::authorities::{Authorities, check_validity};
 use super::explanation::Explanation;
 use super::signature::{self, ALGORITHMS};
-use super::{Fingerprint, Identity, Trust, encoding};
+use super::{Fingerprint, Identity, Trust};
 use crate::Error;
 
 /// The system's roots. They are a few hundred files, so they are read when the first handshake needs them.
@@ -67,14 +67,12 @@ pub fn server_verifier(
     };
     let server_name = server_name.map(parse_name).transpose()?;
     let from_file = |content: &[u8], checks| {
-        encoding::certificates(content).map(|certificates| Policy::Ca(Authorities::new(certificates), checks))
+        Authorities::parse(content).map(|authorities| Policy::Ca(authorities, checks))
     };
     let policy = match trust {
         Trust::System => Policy::System,
         Trust::Ca(content) => from_file(content, Checks::UnlessListed)?,
-        Trust::SystemAndCa(content) => {
-            Policy::SystemAndCa(Authorities::new(encoding::certificates(content)?))
-        }
+        Trust::SystemAndCa(content) => Policy::SystemAndCa(Authorities::parse(content)?),
         Trust::CaWithHostName(content) => from_file(content, Checks::DatesAndName)?,
         Trust::CaWithoutHostName(content) => from_file(content, Checks::Dates)?,
         Trust::Fingerprints(fingerprints) => Policy::Fingerprints(fingerprints.clone()),
@@ -111,7 +109,7 @@ enum Checks {
 /// The certificates that a server sent, and what they must be valid for.
 struct Handshake<'a> {
     end_entity: &'a CertificateDer<'a>,
-    leaf: Certificate<'a>,
+    leaf: Certificate,
     intermediates: &'a [CertificateDer<'a>],
     server_name: &'a ServerName<'a>,
     now: UnixTime,
@@ -135,8 +133,7 @@ impl Handshake<'_> {
             if checks == Checks::UnlessListed {
                 return Ok(());
             }
-            self.leaf
-                .check_validity(self.now)
+            check_validity(&self.leaf, self.now)
                 .map_err(|error| Explanation::from(&rustls::Error::from(error)))?;
         } else {
             let result = if self.leaf.is_version_1 {
@@ -153,13 +150,9 @@ impl Handshake<'_> {
         self.verify_name(!authorities.has_name_constraints(&self.leaf, self.intermediates))
     }
 
-    fn verify_with_fingerprints(&self, fingerprints: &[Fingerprint]) -> Result<(), Explanation> {
-        let is_pinned = |der: &[u8]| fingerprints.contains(&Fingerprint::from_certificate(der));
-        if is_pinned(self.end_entity) {
-            return Ok(());
-        }
-        let pinned = self.intermediates.iter().filter(|der| is_pinned(der));
-        let pinned: Vec<_> = pinned.map(|der| der.clone().into_owned()).collect();
+    fn verify_with_pinned_issuer(&self, fingerprints: &[Fingerprint]) -> Result<(), Explanation> {
+        let pinned = self.intermediates.iter().filter(|der| is_pinned(der, fingerprints));
+        let pinned: Vec<_> = pinned.filter_map(|der| Certificate::from_der(der).ok()).collect();
         if pinned.is_empty() {
             return Err(Explanation::other_fingerprint(&self.leaf));
         }
@@ -179,15 +172,19 @@ impl Handshake<'_> {
 
     /// Matches the host with the alternative names. Without any, the common name may stand in, as in OpenSSL.
     fn verify_name(&self, allows_common_name: bool) -> Result<(), Explanation> {
-        let is_match = if self.leaf.has_alternative_names() {
+        let is_match = if self.leaf.has_alternative_names {
             let parsed = ParsedCertificate::try_from(self.end_entity);
             parsed.and_then(|parsed| verify_server_name(&parsed, self.server_name)).is_ok()
         } else {
-            let name = common_name(self.leaf.subject).and_then(|name| std::str::from_utf8(name).ok());
+            let name = self.leaf.common_name.as_deref();
             allows_common_name && name.is_some_and(|name| common_name_matches(name, self.server_name))
         };
         if is_match { Ok(()) } else { Err(Explanation::wrong_name(&self.leaf, &self.server_name.to_str())) }
     }
+}
+
+fn is_pinned(der: &[u8], fingerprints: &[Fingerprint]) -> bool {
+    fingerprints.contains(&Fingerprint::from_certificate(der))
 }
 
 /// Compares a common name with a host. A wildcard stands for exactly one label (RFC 6125 §6.4.3).
@@ -213,9 +210,9 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let server_name = self.server_name.as_ref().unwrap_or(server_name);
-        let handshake = Certificate::parse(end_entity)
+        let handshake = Certificate::from_der(end_entity)
             .map(|leaf| Handshake { end_entity, leaf, intermediates, server_name, now })
-            .ok_or(CertificateError::BadEncoding);
+            .map_err(|_| CertificateError::BadEncoding);
         match &self.policy {
             Policy::System => handshake?.verify_with_system_roots()?,
             Policy::Ca(authorities, checks) => handshake?.verify_with_authorities(authorities, *checks)?,
@@ -224,7 +221,11 @@ impl ServerCertVerifier for Verifier {
                 let result = handshake.verify_with_authorities(authorities, Checks::UnlessListed);
                 result.or_else(|refusal| handshake.verify_with_system_roots().map_err(|_| refusal))?;
             }
-            Policy::Fingerprints(fingerprints) => handshake?.verify_with_fingerprints(fingerprints)?,
+            Policy::Fingerprints(fingerprints) => {
+                if !is_pinned(end_entity, fingerprints) {
+                    handshake?.verify_with_pinned_issuer(fingerprints)?;
+                }
+            }
             Policy::Insecure => {}
         }
         Ok(ServerCertVerified::assertion())

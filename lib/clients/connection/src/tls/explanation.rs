@@ -8,9 +8,10 @@ use std::sync::Arc;
 use fault::{Fault, FaultKind};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, InvalidMessage, OtherError, PeerIncompatible};
+use x509::Certificate;
 
 use super::Fingerprint;
-use super::certificate::{Certificate, common_name, printable};
+use super::authorities::check_validity;
 
 const OUTDATED_TLS_HINT: &str = "update its firmware or software, put a proxy with TLS 1.2 before it, or use http:// in a trusted network";
 /// The number of a certificate's names that a message lists.
@@ -127,9 +128,9 @@ impl Explanation {
     /// Explains why the chain of `leaf` is not trusted. `source` completes "the issuer is not …".
     pub(super) fn untrusted(error: &rustls::Error, leaf: &Certificate, source: &str) -> Self {
         let mut explanation = Self::from(error);
-        let subject = quoted_name(leaf.subject);
-        let issuer = quoted_name(leaf.issuer);
-        if leaf.is_self_issued() {
+        let subject = quoted_name(leaf.common_name.as_deref());
+        let issuer = quoted_name(leaf.issuer_common_name.as_deref());
+        if leaf.issuer == leaf.subject {
             let message = format!("the certificate of {subject} is self-signed, and is not {source}");
             return Self::new(
                 Problem::SelfSigned,
@@ -138,7 +139,7 @@ impl Explanation {
             );
         }
         if let rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after }) = error
-            && leaf.check_validity(*time).is_ok()
+            && check_validity(leaf, *time).is_ok()
         {
             explanation.message =
                 format!("a CA certificate in the chain of {subject} expired at {}", format_time(*not_after));
@@ -156,11 +157,12 @@ impl Explanation {
     }
 
     pub(super) fn wrong_name(leaf: &Certificate, host: &str) -> Self {
-        let mut names = leaf.alternative_names();
+        let addresses = leaf.ip_addresses.iter().map(ToString::to_string);
+        let mut names: Vec<_> = leaf.dns_names.iter().map(|name| printable(name)).chain(addresses).collect();
         if names.is_empty() {
             let message = format!(
                 "the certificate of {} has no subject alternative name, so it is not valid for {host}",
-                quoted_name(leaf.subject)
+                quoted_name(leaf.common_name.as_deref())
             );
             let hint = format!("issue one with {host} as a subject alternative name, {}", pin_hint(leaf));
             return Self::new(Problem::WrongName, message, hint);
@@ -177,8 +179,8 @@ impl Explanation {
     pub(super) fn other_fingerprint(leaf: &Certificate) -> Self {
         let message = format!(
             "the certificate of {} is not the pinned one: its SHA-256 fingerprint is {}",
-            quoted_name(leaf.subject),
-            Fingerprint::from_certificate(leaf.der)
+            quoted_name(leaf.common_name.as_deref()),
+            Fingerprint::from_certificate(&leaf.der)
         );
         let hint =
             "if it was replaced, check the new fingerprint on the server and give it with --fingerprint";
@@ -341,12 +343,17 @@ impl From<Explanation> for rustls::Error {
 }
 
 fn pin_hint(leaf: &Certificate) -> String {
-    let fingerprint = Fingerprint::from_certificate(leaf.der);
+    let fingerprint = Fingerprint::from_certificate(&leaf.der);
     format!("or compare its SHA-256 fingerprint on the server and give --fingerprint {fingerprint}")
 }
 
-fn quoted_name(name: &[u8]) -> String {
-    common_name(name).map_or_else(|| "an unnamed party".to_owned(), |name| format!("\"{}\"", printable(name)))
+fn quoted_name(common_name: Option<&str>) -> String {
+    common_name.map_or_else(|| "an unnamed party".to_owned(), |name| format!("\"{}\"", printable(name)))
+}
+
+/// Converts a name from a peer's certificate to text that is safe in a message.
+fn printable(name: &str) -> String {
+    name.chars().filter(|c| !c.is_control()).take(100).collect()
 }
 
 fn format_time(time: UnixTime) -> String {

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use x509::{Bundle, Certificate, Chain, PrivateKey};
 
-use super::certificate::Certificate;
-use super::encoding;
-use crate::{Error, Result};
+use crate::Result;
 
 /// A certificate, with its chain, and its private key.
 #[derive(Clone)]
@@ -30,11 +29,12 @@ impl Identity {
     /// Reads an identity from a certificate file and a key file, which may be the same file.
     ///
     /// # Errors
-    /// Fails if a file cannot be read, or lacks the certificate or an unencrypted key.
+    /// Fails if a file cannot be read, lacks the certificate or an unencrypted key, or the two do not match.
     pub fn from_files(certificate: &Path, key: &Path) -> Result<Self> {
-        let certificates = encoding::read_file(certificate, encoding::certificates)?;
-        let key = encoding::read_file(key, encoding::private_key)?;
-        Ok(Self::from_pem(&encoding::certificates_to_pem(&certificates), &encoding::key_to_pem(&key)))
+        let certificates = Bundle::read(certificate)?.certificates;
+        let key = x509::read_file(key, PrivateKey::parse)?;
+        let chain = Chain::for_key(certificates, &key).map_err(|error| error.in_file(certificate))?;
+        Ok(Self::from_pem(chain.to_pem().as_bytes(), key.to_pem().as_bytes()))
     }
 
     /// Returns the certificates and the key as one PEM text, for libraries that do not use rustls. The key of a
@@ -42,7 +42,10 @@ impl Identity {
     pub fn into_pem(self) -> Vec<u8> {
         match self.0 {
             Source::Encoded { certificates, key } => [certificates, key].join(&b'\n'),
-            Source::Loaded(loaded) => encoding::certificates_to_pem(&loaded.cert),
+            Source::Loaded(loaded) => {
+                let certificates = loaded.cert.iter().filter_map(|der| Certificate::from_der(der).ok());
+                certificates.flat_map(|certificate| certificate.to_pem().into_bytes()).collect()
+            }
         }
     }
 
@@ -64,23 +67,11 @@ impl From<Arc<CertifiedKey>> for Identity {
 /// Loads the key, and puts its certificate first in the chain. The check of the pair in rustls cannot read X.509
 /// version 1.
 fn load(certificates: &[u8], key: &[u8]) -> Result<CertifiedKey> {
-    let mut chain = encoding::certificates(certificates)?;
-    let key = any_supported_type(&encoding::private_key(key)?).map_err(|_| {
-        let hint = "use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519";
-        Error::with_hint("the private key's type or size is not supported", hint)
-    })?;
-    let key_info = key.public_key();
-    let position = chain.iter().position(|der| {
-        Certificate::parse(der).map(|certificate| certificate.key_info) == key_info.as_deref()
-    });
-    let position = position.ok_or_else(|| {
-        Error::with_hint(
-            "the private key does not belong to the certificate",
-            "give the key that was created with it",
-        )
-    })?;
-    chain[..=position].rotate_right(1);
-    Ok(CertifiedKey::new(chain, key))
+    let (certificates, key) = (Bundle::parse(certificates)?.certificates, PrivateKey::parse(key)?);
+    let signing_key = any_supported_type(key.der()).map_err(|_| x509::Error::UnsupportedKey)?;
+    let chain = Chain::for_key(certificates, &key)?;
+    let chain = chain.certificates().iter().map(|certificate| certificate.der.clone().into());
+    Ok(CertifiedKey::new(chain.collect(), signing_key))
 }
 
 impl fmt::Debug for Identity {

@@ -4,17 +4,13 @@
 //! and private CAs need: pinned certificates, X.509 version 1, and a host name in the common name.
 
 mod authorities;
-mod certificate;
 mod client;
-mod der;
-mod encoding;
 mod explanation;
 mod identity;
 mod server;
 mod signature;
 mod trust;
 
-pub use certificate::not_after;
 pub use client::{client_config, client_config_for_name, server_verifier};
 pub use explanation::{Explanation, Problem, causes, explain, explain_client, explain_text};
 pub use identity::Identity;

@@ -8,11 +8,11 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme};
+use x509::Certificate;
 
-use super::authorities::Authorities;
-use super::certificate::Certificate;
+use super::authorities::{Authorities, check_validity};
 use super::explanation::Explanation;
-use super::{Identity, encoding, signature};
+use super::{Identity, signature};
 use crate::Error;
 
 /// Builds the configuration of a TLS 1.2 and 1.3 server. With `client_ca`, the content of a CA file, a client
@@ -28,7 +28,7 @@ pub fn server_config(identity: &Identity, client_ca: Option<&[u8]>) -> crate::Re
     let builder = match client_ca {
         None => builder.with_no_client_auth(),
         Some(content) => {
-            let authorities = Authorities::new(encoding::certificates(content)?);
+            let authorities = Authorities::parse(content)?;
             let webpki =
                 WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities.roots), provider)
                     .build()
@@ -56,9 +56,9 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let leaf = Certificate::parse(end_entity).ok_or(CertificateError::BadEncoding)?;
+        let leaf = Certificate::from_der(end_entity).map_err(|_| CertificateError::BadEncoding)?;
         if self.authorities.contains(&leaf) {
-            leaf.check_validity(now)?;
+            check_validity(&leaf, now)?;
             return Ok(ClientCertVerified::assertion());
         }
         let result = if leaf.is_version_1 {

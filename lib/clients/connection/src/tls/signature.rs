@@ -6,8 +6,8 @@ use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved};
+use x509::{Certificate, PublicKey};
 
-use super::certificate::Certificate;
 use super::explanation::Explanation;
 
 /// The shortest RSA key that ring accepts.
@@ -40,24 +40,24 @@ pub(super) fn verify_tls13(
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
     let signer = parse_signer(certificate)?;
-    verify_tls13_signature_with_raw_key(message, &signer.key_info.into(), signed, &ALGORITHMS)
+    verify_tls13_signature_with_raw_key(message, &signer.der.into(), signed, &ALGORITHMS)
 }
 
 pub(super) fn verify_issuer(certificate: &Certificate, issuer: &Certificate) -> Result<(), CertificateError> {
-    let algorithms = ALGORITHMS
-        .all
-        .iter()
-        .filter(|algorithm| *algorithm.signature_alg_id() == *certificate.signature_algorithm);
+    let (signature, key) = certificate
+        .signature()
+        .zip(PublicKey::from_certificate(&issuer.der))
+        .ok_or(CertificateError::BadEncoding)?;
+    let algorithms =
+        ALGORITHMS.all.iter().filter(|algorithm| *algorithm.signature_alg_id() == *signature.algorithm);
     let mut algorithms = algorithms.peekable();
     if algorithms.peek().is_none() {
         return Err(CertificateError::UnsupportedSignatureAlgorithmContext {
-            signature_algorithm_id: certificate.signature_algorithm.to_vec(),
+            signature_algorithm_id: signature.algorithm.to_vec(),
             supported_algorithms: Vec::new(),
         });
     }
-    if algorithms
-        .any(|algorithm| is_valid(*algorithm, issuer, certificate.signed_data, certificate.signature))
-    {
+    if algorithms.any(|algorithm| is_valid(*algorithm, &key, signature.signed_data, signature.value)) {
         Ok(())
     } else {
         Err(CertificateError::BadSignature)
@@ -66,25 +66,23 @@ pub(super) fn verify_issuer(certificate: &Certificate, issuer: &Certificate) -> 
 
 /// Whether a certificate has an RSA key whose signatures cannot be verified, as those of old BMCs have.
 pub(super) fn has_short_key(der: &[u8]) -> bool {
-    Certificate::parse(der)
-        .and_then(|certificate| certificate.rsa_key_bits())
-        .is_some_and(|bits| bits < MIN_RSA_KEY_BITS)
+    PublicKey::from_certificate(der).and_then(|key| key.rsa_bits).is_some_and(|bits| bits < MIN_RSA_KEY_BITS)
 }
 
-fn parse_signer(der: &[u8]) -> Result<Certificate<'_>, Error> {
-    let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
-    match certificate.rsa_key_bits() {
+fn parse_signer(der: &[u8]) -> Result<PublicKey, Error> {
+    let key = PublicKey::from_certificate(der).ok_or(CertificateError::BadEncoding)?;
+    match key.rsa_bits {
         Some(bits) if bits < MIN_RSA_KEY_BITS => Err(Explanation::weak_key(bits).into()),
-        _ => Ok(certificate),
+        _ => Ok(key),
     }
 }
 
 fn is_valid(
     algorithm: &dyn SignatureVerificationAlgorithm,
-    signer: &Certificate,
+    signer: &PublicKey,
     message: &[u8],
     signature: &[u8],
 ) -> bool {
-    *algorithm.public_key_alg_id() == *signer.key_algorithm
-        && algorithm.verify_signature(signer.public_key, message, signature).is_ok()
+    *algorithm.public_key_alg_id() == *signer.algorithm
+        && algorithm.verify_signature(&signer.bits, message, signature).is_ok()
 }

@@ -6,7 +6,6 @@ use std::str::FromStr;
 
 use ring::digest::{SHA256, digest};
 
-use super::encoding;
 use crate::{Error, Result};
 
 /// The server certificates that a client accepts. The variants with bytes hold the content of a CA file.
@@ -48,7 +47,7 @@ impl Trust {
 /// # Errors
 /// Fails if the file cannot be read or has no certificate.
 pub fn read_ca_file(path: &Path) -> Result<Vec<u8>> {
-    Ok(encoding::certificates_to_pem(&encoding::read_file(path, encoding::certificates)?))
+    Ok(x509::Bundle::read(path)?.to_pem().into_bytes())
 }
 
 /// The SHA-256 digest of a certificate. `Display` prints it like `openssl x509 -fingerprint -sha256`.

@@ -19,16 +19,8 @@ impl Validator<'_> {
                 "S3 needs logins.backup, with the access key as user and the secret key as password",
             );
         }
-        if self
-            .platform
-            .logins
-            .get("mail")
-            .is_some_and(|login| login.ca_file.is_some() || login.token.is_some())
-        {
-            self.report(
-                "logins.mail",
-                "expected only user and password; the Zabbix server verifies with its own CAs",
-            );
+        if self.platform.logins.get("mail").is_some_and(|login| login.token.is_some()) {
+            self.report("logins.mail", "expected a user and a password, not a token");
         }
         if self.platform.logins.get("kafka").is_some_and(|login| login.password.is_none()) {
             self.report("logins.kafka", "expected a user and a password for SCRAM");

@@ -8,7 +8,6 @@ use platform::Addon;
 use serde_json::Value;
 
 use super::catalog::Renderer;
-use super::sections::read_login_files;
 use super::sources::{Download, cluster_download};
 use super::{Up, images};
 use crate::hosts::Hosts;
@@ -122,7 +121,7 @@ fn check_helm(run: &mut Run) -> Outcome {
 
 fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) -> Outcome<Vec<HostFile>> {
     let document = Rc::clone(&run.document);
-    let renderer = Renderer { platform: &document.platform, addon, read_login: read_login_files };
+    let renderer = Renderer { platform: &document.platform, addon };
     let prefix = format!("addons/{}", addon.name);
     let path = match (
         downloads.iter().find(|file| file.name == prefix),

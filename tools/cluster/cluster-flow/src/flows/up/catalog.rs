@@ -5,8 +5,10 @@ use std::net::IpAddr;
 use data_encoding::BASE64;
 use platform::{Addon, Failover, Listener, Login, METALLB_POOL, Platform, Role, host_and_port};
 use serde_json::{Map, Value, json};
+use x509::{Bundle, PrivateKey};
 
 use super::failover;
+use super::sections::{read_ca, read_login_files, read_private_key};
 use super::tls::{self, Identity};
 
 const ELASTIC_VERSION: &str = "8.19.6";
@@ -19,24 +21,20 @@ fn reserved(cpu: &str) -> Value {
 }
 
 /// Returns why Elastic's operator would refuse a CA, and a hint.
-fn unusable_ca(ca: &str, key: &str) -> Option<(&'static str, &'static str)> {
-    const RSA_OID: [u8; 9] = [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 0x01, 0x01, 0x01];
-    if ca.matches("BEGIN CERTIFICATE").count() > 1 {
+fn unusable_ca(ca: &Bundle, key: &PrivateKey) -> Option<(&'static str, &'static str)> {
+    let [certificate] = &ca.certificates[..] else {
         return Some(("its ca_file has several certificates", "keep only the certificate of ca_key in it"));
+    };
+    if key.public_key().is_ok_and(|public_key| public_key != certificate.public_key) {
+        return Some(("ca_key does not belong to its ca_file", "give the key that was created with it"));
     }
-    let (_, pkcs8) = key.split_once("-----BEGIN PRIVATE KEY-----")?;
-    let head = BASE64.decode(pkcs8.trim_start().get(..32)?.as_bytes()).ok()?;
-    let is_rsa = head.windows(RSA_OID.len()).any(|bytes| bytes == RSA_OID);
-    (!is_rsa).then_some(("in PKCS #8, its operator reads only RSA keys", "convert ca_key with `openssl ec`"))
+    key.is_pkcs8_without_rsa()
+        .then_some(("in PKCS #8, its operator reads only RSA keys", "convert ca_key with `openssl ec`"))
 }
-
-/// Returns the secret and the CA of a login; each is empty if there is none.
-pub(crate) type LoginReader = fn(&Login) -> cli::Result<[String; 2]>;
 
 pub(crate) struct Renderer<'a> {
     pub(crate) platform: &'a Platform,
     pub(crate) addon: &'a Addon,
-    pub(crate) read_login: LoginReader,
 }
 
 impl Renderer<'_> {
@@ -60,7 +58,7 @@ impl Renderer<'_> {
         };
         merge(&mut values, json!(self.addon.values));
         let mut secret_values = json!(self.addon.secret_values);
-        self.read_secrets(&mut secret_values)?;
+        read_secrets(&mut secret_values)?;
         merge(&mut values, secret_values);
         if self.addon.is_built_in && self.platform.cluster.failover == Failover::Fast {
             failover::add_values(&mut values, &self.addon.name, self.platform);
@@ -68,22 +66,9 @@ impl Renderer<'_> {
         if let Some(tls) =
             self.platform.tls.as_ref().filter(|_| self.addon.is_built_in && self.addon.name == "traefik")
         {
-            Identity::read(tls, self.read_login)?.add_to_traefik(&mut values)?;
+            Identity::read(tls)?.add_to_traefik(&mut values)?;
         }
         Ok(values)
-    }
-
-    /// Replaces each reference with its secret.
-    fn read_secrets(&self, value: &mut Value) -> cli::Result<()> {
-        match value {
-            Value::Object(entries) => entries.values_mut().try_for_each(|value| self.read_secrets(value))?,
-            Value::Array(items) => items.iter_mut().try_for_each(|item| self.read_secrets(item))?,
-            Value::String(text) if Addon::secret_reference(text).is_some() => {
-                [*text, _] = (self.read_login)(&Login { token: Some(text.clone()), ..Login::default() })?;
-            }
-            _ => {}
-        }
-        Ok(())
     }
 
     /// Returns the manifest of an add-on that has no chart.
@@ -152,7 +137,7 @@ impl Renderer<'_> {
         let mut values = json!({});
         if let Some(url) = &endpoints.charts {
             let login = self.login("charts");
-            let [secret, ca] = (self.read_login)(&login)?;
+            let [secret, ca] = read_login_files(&login)?;
             if !secret.is_empty() {
                 let user = login.user.as_deref().unwrap_or("oauth2");
                 values["configs"]["repositories"]["charts"] =
@@ -224,9 +209,9 @@ impl Renderer<'_> {
     /// The operator signs with the site's CA, since it would replace its own every year, unknown to the shippers.
     fn elastic(&self) -> cli::Result<Vec<Value>> {
         let (endpoints, login) = (&self.platform.endpoints, self.login("elasticsearch"));
-        let [password, ca] = (self.read_login)(&login)?;
-        let key_location = self.setting("ca_key", "").as_str().map(str::to_owned);
-        let [key, _] = (self.read_login)(&Login { token: key_location, ..Login::default() })?;
+        let [password, _] = read_login_files(&login)?;
+        let ca = read_ca(login.ca_file.as_deref().unwrap_or_default())?;
+        let key = read_private_key(self.setting("ca_key", "").as_str().unwrap_or_default(), "ca_key")?;
         if let Some((reason, hint)) = unusable_ca(&ca, &key) {
             cli::warn_with_hint(format!("the add-on elastic will not become ready: {reason}"), hint);
         }
@@ -258,7 +243,7 @@ impl Renderer<'_> {
             "spec": {"version": version, "count": 1, "elasticsearchRef": {"name": "logs"},
                 "http": self.elastic_http("kibana", 5601, endpoints.kibana.as_slice())}})
         });
-        Ok([secret("logs-ca", &[("ca.crt", &ca), ("ca.key", &key)]), admin, server]
+        Ok([secret("logs-ca", &[("ca.crt", &ca.to_pem()), ("ca.key", &key.to_pem())]), admin, server]
             .into_iter()
             .chain(kibana)
             .collect())
@@ -269,7 +254,7 @@ impl Renderer<'_> {
         let Some((login, tls)) = self.platform.logins.get("kafka").zip(self.platform.tls.as_ref()) else {
             return Ok(objects);
         };
-        let (identity, [password, _]) = (Identity::read(tls, self.read_login)?, (self.read_login)(login)?);
+        let (identity, [password, _]) = (Identity::read(tls)?, read_login_files(login)?);
         let mut servers = self.platform.endpoints.kafka.iter().filter_map(|server| host_and_port(server));
         if let Some((host, _)) = servers.find(|(host, _)| !identity.is_valid_for(host)) {
             return Err(cli::Error::invalid(
@@ -337,6 +322,21 @@ impl Renderer<'_> {
     }
 }
 
+/// Replaces each reference with its secret.
+fn read_secrets(value: &mut Value) -> cli::Result<()> {
+    match value {
+        Value::Object(entries) => entries.values_mut().try_for_each(read_secrets)?,
+        Value::Array(items) => items.iter_mut().try_for_each(read_secrets)?,
+        Value::String(text) => {
+            if let Some(reference) = Addon::secret_reference(text) {
+                *text = cli::read_required_secret(&reference)?;
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
 pub(crate) fn secret(name: &str, entries: &[(&str, &str)]) -> Value {
     let data: Map<_, _> =
         entries.iter().map(|(key, text)| ((*key).into(), BASE64.encode(text.as_bytes()).into())).collect();
@@ -366,8 +366,7 @@ mod tests {
     fn render(sections: &str, port: u16) -> (Value, u16) {
         let platform = platform::parse(&format!("{EXAMPLE}{sections}")).unwrap();
         let addon = &platform.resolved_addons().pop().unwrap();
-        let renderer =
-            Renderer { platform: &platform, addon, read_login: |_| Ok(["secret".into(), "ca".into()]) };
+        let renderer = Renderer { platform: &platform, addon };
         let rendered = if addon.chart.is_some() { renderer.values() } else { renderer.manifest() };
         let listeners = platform.load_balancing.unwrap().listeners;
         (rendered.unwrap(), listeners.iter().find(|listener| listener.port == port).unwrap().node_port)
@@ -393,20 +392,30 @@ mod tests {
 
     #[test]
     fn names_a_ca_that_the_operator_refuses() {
-        // The headers that `openssl genpkey` writes for RSA and P-256.
-        let [rsa, ec] = ["MIIEvQIBADANBgkqhkiG9w0BAQEFAASC", "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49"]
-            .map(|head| format!("-----BEGIN PRIVATE KEY-----\n{head}"));
-        let ca = "-----BEGIN CERTIFICATE-----\n";
-        assert_eq!(unusable_ca(ca, &rsa), None);
-        assert!(unusable_ca(ca, &ec).is_some() && unusable_ca(&ca.repeat(2), &rsa).is_some());
+        let (issued, other) = (self_signed(), self_signed());
+        let reason = |certificates: &str, key: &rcgen::KeyPair| {
+            let key = PrivateKey::parse(&key.serialize_der()).unwrap();
+            unusable_ca(&Bundle::parse(certificates.as_bytes()).unwrap(), &key).unwrap().0
+        };
+        assert!(reason(&issued.cert.pem(), &issued.signing_key).contains("only RSA"));
+        assert!(reason(&issued.cert.pem(), &other.signing_key).contains("does not belong"));
+        assert!(reason(&(issued.cert.pem() + &other.cert.pem()), &issued.signing_key).contains("several"));
+    }
+
+    fn self_signed() -> rcgen::CertifiedKey<rcgen::KeyPair> {
+        rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap()
     }
 
     #[test]
     fn elasticsearch_has_the_endpoints_name_and_port() {
+        let (directory, ca) = (tempfile::tempdir().unwrap(), self_signed());
+        std::fs::write(directory.path().join("ca.pem"), ca.cert.pem() + &ca.signing_key.serialize_pem())
+            .unwrap();
+        std::fs::write(directory.path().join("password"), "secret").unwrap();
         let sections = "  elasticsearch: ['https://10.77.0.100:9200']\n\
-            logins: {elasticsearch: {user: admin, password: 'env:P', ca_file: /ca.crt}}\n\
-            addons: [{name: elastic, values: {ca_key: 'file:/ca.key'}}]";
-        let (list, node_port) = render(sections, 9200);
+            logins: {elasticsearch: {user: admin, password: 'file:DIR/password', ca_file: DIR/ca.pem}}\n\
+            addons: [{name: elastic, values: {ca_key: 'file:DIR/ca.pem'}}]";
+        let (list, node_port) = render(&sections.replace("DIR", directory.path().to_str().unwrap()), 9200);
         let http = &list["items"][2]["spec"]["http"];
         assert_eq!(http["service"]["spec"]["ports"][0]["nodePort"], node_port);
         assert_eq!(http["tls"]["selfSignedCertificate"]["subjectAltNames"], json!([{"ip": "10.77.0.100"}]));

@@ -145,7 +145,7 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
         return Ok(());
     }
     let file = run.work.write("routes.json", Value::from(routes).to_string())?;
-    let command = ["net-plan", "check", "--routes", &file, &run.work.snapshot()];
+    let command = ["net-plan", "check", "--routes", &file, &run.work.verbatim_copy()];
     let findings = run.local_silently(&command, None)?.findings()?;
     for finding in findings.iter().filter(|finding| finding.check == "route") {
         let fix =

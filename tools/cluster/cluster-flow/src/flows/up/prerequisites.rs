@@ -66,7 +66,7 @@ pub(super) fn check_local_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) ->
 }
 
 pub(super) fn check_networks(run: &mut Run) -> Outcome {
-    let findings = run.local(&["net-plan", "check", &run.work.snapshot()])?.findings()?;
+    let findings = run.local(&["net-plan", "check", &run.work.verbatim_copy()])?.findings()?;
     for mut finding in findings.into_iter().filter(|finding| finding.status == Status::Fail) {
         finding.file = finding.file.as_ref().map(|_| run.document.path.clone());
         run.findings.forbid(finding);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::{env, fs};
 
 use cli::{Context, Error};
+use fault::SecretRef;
 use records::Status;
 use serde_json::Value;
 
@@ -13,14 +14,35 @@ use crate::remote::{Arg, HostFile, Remote};
 use crate::reply::{Hosted, Reply};
 use crate::run::{Outcome, Run, Stop, Verb};
 
-/// Returns the secret and the CA of a login; each is empty if there is none.
+/// Returns the secret and the CA's certificates of a login; each is empty if there is none.
 pub(super) fn read_login_files(login: &platform::Login) -> cli::Result<[String; 2]> {
-    let secret = login.secret().map(|reference| {
-        let reference = reference.parse::<fault::SecretRef>();
-        cli::read_secret(&reference.map_err(|reason| Error::invalid("reading a login", reason))?)
-    });
-    let ca = login.ca_file.as_ref().map(|path| fs::read_to_string(path).context(format!("reading {path}")));
+    let secret = login.secret().map(|reference| cli::read_shared_password(&parse_reference(reference)?));
+    let ca = login.ca_file.as_deref().map(|path| read_ca(path).map(|bundle| bundle.to_pem()));
     Ok([secret.transpose()?.unwrap_or_default(), ca.transpose()?.unwrap_or_default()])
+}
+
+pub(super) fn read_ca(path: &str) -> cli::Result<x509::Bundle> {
+    let bundle = x509::Bundle::read(path.as_ref()).context("reading")?;
+    for omission in bundle.omissions() {
+        cli::warn_once(format!("{path}: {omission}"), "keep only the CA's certificates in this file");
+    }
+    Ok(bundle)
+}
+
+/// Reads the private key at a location. `name` is the document's key that has it.
+pub(super) fn read_private_key(reference: &str, name: &str) -> cli::Result<x509::PrivateKey> {
+    let reference = parse_reference(reference)?;
+    let key = x509::PrivateKey::parse(&cli::read_secret_bytes(&reference)?);
+    match &reference {
+        SecretRef::File(path) => {
+            key.map_err(|error| error.in_file(path.as_ref())).context(format!("reading {name}"))
+        }
+        SecretRef::Env(_) => key.context(format!("reading {name}: {reference}")),
+    }
+}
+
+fn parse_reference(text: &str) -> cli::Result<SecretRef> {
+    text.parse().map_err(|reason| Error::invalid("reading a secret", reason))
 }
 
 /// Adds a local problem if the secret or CA of this server's login cannot be read.

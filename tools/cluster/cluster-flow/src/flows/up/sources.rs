@@ -1,5 +1,7 @@
 //! The signing keys and Calico's manifest: which are given, which are downloaded, and which hosts get them.
 
+use std::path::Path;
+
 use serde::Deserialize;
 
 use super::parts::{Monitoring, Network, Packages, Repositories, Selection, Upgrade};
@@ -64,9 +66,24 @@ pub(super) struct Download {
     pub(super) path: String,
 }
 
+/// Fails if the file of a signing key has a private key. repo-setup checks the rest, but only on the hosts.
+fn refuse_private_key(path: &str) -> cli::Result<()> {
+    let content = std::fs::read(path).unwrap_or_default();
+    if x509::has_private_key(&content) || matches!(openpgp::parse(&content), Err(openpgp::Error::SecretKey)) {
+        return Err(cli::Error::invalid(
+            format!("reading {path}"),
+            "it has a private key, which hosts must not get",
+        )
+        .hint("give a file with only the public key, as `gpg --export` writes it"));
+    }
+    Ok(())
+}
+
 impl Source {
     fn stage(&mut self, run: &mut Run, path: &str) {
-        let file = run.stage_copy(self.file_name, path);
+        let is_key = Path::new(self.file_name).extension().is_some_and(|extension| extension == "key");
+        let checked = if is_key { refuse_private_key(path) } else { Ok(()) };
+        let file = checked.and_then(|()| run.stage_copy(self.file_name, path));
         self.state = run
             .or_local_problem(file)
             .map_or(State::Unavailable, |file| State::Staged { path: path.into(), file });

@@ -1,58 +1,56 @@
 //! Gives the certificate of the section `tls` to the add-ons that present it.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use cli::{Context, Error};
-use platform::{Login, Tls};
+use platform::Tls;
 use serde_json::{Value, json};
+use x509::{Bundle, Chain, PrivateKey};
 
-use super::catalog::{LoginReader, secret};
+use super::catalog::secret;
 use super::failover::{add_defaults, append, has_argument};
+use super::sections::read_private_key;
 
 pub(super) const SECRET: &str = "bareplane-tls";
 const MOUNT_PATH: &str = "/etc/traefik/bareplane-tls";
+const EXPIRY_WARNING: Duration = Duration::from_hours(21 * 24);
 
-/// A valid certificate chain with its key, in PEM.
+/// A certificate chain in order, with its key.
 pub(super) struct Identity {
-    chain: String,
-    key: String,
-    leaf: x509::Certificate,
+    chain: Chain,
+    key: PrivateKey,
 }
 
 impl Identity {
-    pub(super) fn read(tls: &Tls, read_login: LoginReader) -> cli::Result<Self> {
-        let files =
-            Login { token: Some(tls.key.clone()), ca_file: Some(tls.cert_file.clone()), ..Login::default() };
-        // Go's parser overlooks a block behind a byte order mark.
-        let [key, chain] =
-            read_login(&files)?.map(|pem| pem.replace(['\u{feff}', '\r'], "").trim().to_owned() + "\n");
-        let context = format!("reading {}", tls.cert_file);
-        let leaf = x509::parse_certificates(chain.as_bytes()).context(&context)?.swap_remove(0);
-        let public_key = x509::public_key(key.as_bytes())
-            .context("reading tls.key")
-            .map_err(|error| error.hint("expected RSA, P-256 or P-384 in PEM, without a passphrase"))?;
-        if public_key != leaf.public_key {
-            let hint = "put the server's certificate before its intermediates";
-            return Err(Error::invalid(context, "its first certificate is not that of tls.key").hint(hint));
+    pub(super) fn read(tls: &Tls) -> cli::Result<Self> {
+        let path = &tls.cert_file;
+        let bundle = Bundle::read(path.as_ref()).context("reading tls.cert_file")?;
+        if bundle.damaged_count > 0 {
+            return Err(x509::Error::DamagedCertificate.in_file(path.as_ref()))
+                .context("reading tls.cert_file");
         }
+        let key = read_private_key(&tls.key, "tls.key")?;
+        key.public_key().context("reading tls.key")?;
+        let chain =
+            Chain::for_key(bundle.certificates, &key).context(format!("reading {path} and tls.key"))?;
         // A refusal would also stop every repair of the cluster.
-        if !(leaf.not_before..leaf.not_after).contains(&SystemTime::now()) {
-            let [from, to] = [leaf.not_before, leaf.not_after].map(cli::rfc3339);
-            cli::warn(format!("{} is valid only from {from} to {to}, so clients refuse it", tls.cert_file));
+        for (defect, hint) in defects(&chain, SystemTime::now()) {
+            cli::warn_once(format!("{path}: {defect}"), hint);
         }
-        Ok(Self { chain, key, leaf })
+        Ok(Self { chain, key })
     }
 
     pub(super) fn secret(&self) -> Value {
-        secret(SECRET, &[("tls.crt", &self.chain), ("tls.key", &self.key)])
+        secret(SECRET, &[("tls.crt", &self.chain.to_pem()), ("tls.key", &self.key.to_pem())])
     }
 
     pub(super) fn is_valid_for(&self, host: &str) -> bool {
         if let Ok(address) = host.parse() {
-            return self.leaf.ip_addresses.contains(&address);
+            return self.chain.leaf().ip_addresses.contains(&address);
         }
         let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}")).unwrap_or_default();
-        self.leaf
+        self.chain
+            .leaf()
             .dns_names
             .iter()
             .any(|name| name.eq_ignore_ascii_case(host) || name.eq_ignore_ascii_case(&wildcard))
@@ -66,7 +64,7 @@ impl Identity {
         let redirect = json!({"entryPoint": {"to": "websecure", "scheme": "https", "permanent": true}});
         let defaults = json!({
             // Traefik does not watch the files, so a new certificate replaces the pods.
-            "deployment": {"podAnnotations": {"bareplane/certificate": files::sha256_hex(self.chain.as_bytes())}},
+            "deployment": {"podAnnotations": {"bareplane/certificate": files::sha256_hex(self.chain.to_pem().as_bytes())}},
             "providers": {"file": {"enabled": true, "content": {"tls": {"stores": {"default": store}}}}},
             "ports": {"web": {"http": {"redirections": redirect}}},
             "volumes": [],
@@ -92,4 +90,33 @@ impl Identity {
         append(values, "/extraObjects", self.secret());
         Ok(())
     }
+}
+
+/// Returns the reasons for which clients may refuse a chain, each with a hint.
+fn defects(chain: &Chain, now: SystemTime) -> Vec<(String, &'static str)> {
+    let mut defects = Vec::new();
+    for other in chain.unrelated() {
+        let defect = format!("{} is no issuer of its certificate, and is left out", other.subject);
+        defects.push((defect, "remove it, or add the intermediate certificate that is missing below it"));
+    }
+    if !chain.leaf().has_alternative_names {
+        let defect = "its certificate has no subject alternative name, so clients refuse it".to_owned();
+        defects.push((defect, "issue one with the names and addresses that clients use"));
+    }
+    for early in chain.certificates().iter().filter(|certificate| certificate.not_before > now) {
+        let defect = format!(
+            "{} is valid only from {}, so clients refuse it",
+            early.subject,
+            cli::rfc3339(early.not_before)
+        );
+        defects.push((defect, "correct the clock of this machine, or of the one that issued it"));
+    }
+    let first = chain.first_to_expire();
+    let end = cli::rfc3339(first.not_after);
+    if first.not_after <= now {
+        defects.push((format!("{} expired at {end}, so clients refuse it", first.subject), "replace it"));
+    } else if first.not_after <= now + EXPIRY_WARNING {
+        defects.push((format!("{} expires at {end}", first.subject), "replace it before then"));
+    }
+    defects
 }

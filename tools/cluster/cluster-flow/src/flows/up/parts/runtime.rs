@@ -36,13 +36,6 @@ impl Part<Up> for Runtime {
         let mut secrets = Map::new();
         for (registry, login) in run.platform().cluster.registries.clone() {
             if let Some([password, ca]) = run.or_local_problem(sections::read_login_files(&login)) {
-                if login.ca_file.is_some()
-                    && (!ca.contains("BEGIN CERTIFICATE") || ca.contains("PRIVATE KEY"))
-                {
-                    run.add_local_problem(format!(
-                        "the ca_file of {registry} must have certificates as PEM text, and no key"
-                    ));
-                }
                 secrets.insert(registry, json!({"password": password, "ca": ca}));
             }
         }

@@ -51,15 +51,11 @@ impl Part<Up> for Updates {
     }
 }
 
-/// Reads a public key. A private one must not reach the cluster by mistake.
+/// Returns the public keys of a file, and nothing else of it.
 fn read_public_key(path: &str) -> cli::Result<String> {
-    let context = format!("reading the public key {path}");
-    let pem = std::fs::read_to_string(path).context(&context)?;
-    if !pem.contains("BEGIN PUBLIC KEY") || pem.contains("PRIVATE KEY") {
-        return Err(cli::Error::invalid(context, "expected only a public key in PEM format")
-            .hint("`openssl pkey -pubout` or `cosign public-key` derives it"));
-    }
-    Ok(pem)
+    let keys =
+        x509::read_file(path.as_ref(), x509::PublicKey::parse_all).context("reading the public key")?;
+    Ok(keys.iter().map(x509::PublicKey::to_pem).collect())
 }
 
 /// Returns the manifest of the job that runs image-update(1). The job gets no credentials for Kubernetes, and of

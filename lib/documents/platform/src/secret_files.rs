@@ -1,0 +1,47 @@
+//! The secrets that the document names by a file.
+
+use fault::{Locate, SecretFiles, SecretRef};
+use serde_json::Value;
+
+use crate::{Addon, Login, Platform};
+
+/// Covers every secret but `sudo_password`, which [`Platform::resolve_paths`] joins with the other paths of ssh.
+/// The paths of certificates are absolute.
+impl SecretFiles for Platform {
+    fn map_paths(&mut self, locate: Locate) {
+        let logins = self.logins.values_mut().chain(self.cluster.registries.values_mut());
+        let shipper = self.logging.as_mut().and_then(|logging| logging.shipper.as_mut());
+        logins.chain(shipper).for_each(|login| login.map_paths(locate));
+        let mut references: Vec<&mut String> =
+            self.hosts.iter_mut().filter_map(|host| host.bmc.as_mut()?.password.as_mut()).collect();
+        references.extend(self.tls.as_mut().map(|tls| &mut tls.key));
+        if let Some(monitoring) = &mut self.monitoring {
+            references.push(&mut monitoring.psk);
+            references.extend(monitoring.notify.as_mut().and_then(|notify| notify.webhook.as_mut()));
+        }
+        references.into_iter().for_each(|reference| SecretRef::map_path_in(reference, locate));
+        for addon in &mut self.addons {
+            let ca_key = if addon.name == "elastic" { addon.values.get_mut("ca_key") } else { None };
+            addon.secret_values.values_mut().chain(ca_key).for_each(|value| map_values(value, locate));
+        }
+    }
+}
+
+impl SecretFiles for Login {
+    fn map_paths(&mut self, locate: Locate) {
+        for reference in self.password.iter_mut().chain(&mut self.token) {
+            SecretRef::map_path_in(reference, locate);
+        }
+    }
+}
+
+fn map_values(value: &mut Value, locate: Locate) {
+    match value {
+        Value::Object(entries) => entries.values_mut().for_each(|value| map_values(value, locate)),
+        Value::Array(items) => items.iter_mut().for_each(|item| map_values(item, locate)),
+        Value::String(text) if Addon::secret_reference(text).is_some() => {
+            SecretRef::map_path_in(text, locate);
+        }
+        _ => {}
+    }
+}
