@@ -21,7 +21,7 @@ lint_python() {
     "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,pods}.py \
       tools/*/spark-render/templates/{common,query}.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,kafka_coordinator}.py tests/conformance/*.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/soak
+    "${mypy[@]}" --strict --exclude 'test_' tests/soak && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys
 }
 
 # install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
@@ -52,6 +52,7 @@ check_repository() {
   step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml
   # The check imports every plug-in, and some of them use PyYAML.
   install_or_skip "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
+  install_or_skip "cases of secrets" need_yaml && step "cases of secrets" python3 -B tests/keys/secret_files.py
   step "test runner" python3 -B -m unittest discover -s tests/runner
   step "verdicts of the soaks" python3 -B -m unittest discover -s tests/soak
   return 0

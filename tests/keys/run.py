@@ -31,17 +31,18 @@ ROOT = TABLES.parents[1]
 ROW = re.compile(r"(\S+) (.*?) =>(!?) (.*)")
 
 
-def schema_paths(schema: Any, definitions: dict[str, Any], prefix: str = "") -> Iterator[str]:
+def schema_members(schema: Any, definitions: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yields the path and the schema of each key."""
     if not isinstance(schema, dict):
         return
     referenced = definitions.get(schema.get("$ref", "").rpartition("/")[2])
     for variant in [referenced, *schema.get("anyOf", []), *schema.get("oneOf", [])]:
-        yield from schema_paths(variant, definitions, prefix)
+        yield from schema_members(variant, definitions, prefix)
     for name, member in schema.get("properties", {}).items():
-        yield prefix + name
-        yield from schema_paths(member, definitions, f"{prefix}{name}.")
+        yield prefix + name, member
+        yield from schema_members(member, definitions, f"{prefix}{name}.")
     for keyword in ("items", "additionalProperties"):
-        yield from schema_paths(schema.get(keyword), definitions, f"{prefix}*.")
+        yield from schema_members(schema.get(keyword), definitions, f"{prefix}*.")
 
 
 def with_value(document: Any, path: str, value: str) -> Any:
@@ -81,7 +82,7 @@ def main(name: str) -> int:
     example = yaml.safe_load((ROOT / f"tests/fixtures/examples/{name}.yaml").read_text(encoding="utf-8"))
     failures = list(failed_rows((TABLES / f"{name}.txt").read_text(encoding="utf-8").splitlines(), example))
     schema = json.loads((ROOT / f"schemas/{name}.json").read_text(encoding="utf-8"))
-    paths = set(schema_paths(schema, schema["$defs"]))
+    paths = {path for path, _ in schema_members(schema, schema["$defs"])}
     keys = {path for path in paths if not any(other.startswith(f"{path}.") for other in paths)}
     lines = [line for table in TABLES.glob(f"{name}*.txt") for line in table.read_text(encoding="utf-8").splitlines()]
     changed = [row[1] for row in map(ROW.fullmatch, lines) if row]
