@@ -5,9 +5,10 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use crate::parse::join_path;
-use crate::problem::{Problem, Problems};
+use crate::problem::{Problem, Problems, Report};
 use crate::suggest;
 use crate::tree::{Entry, Node, Value};
+use crate::write::flow_scalar;
 
 /// A value of a document, with its path and the collector for its problems.
 ///
@@ -97,34 +98,33 @@ impl<'a> Field<'a> {
                 if scalar.len() <= 40 && !scalar.contains(['\n', ',', '[', ']']) =>
             {
                 let kind = self.node.value.type_name();
-                self.report_with_hint(format!("expected a list, not {kind}"), format!("write [{scalar}]"));
+                let hint = match self.problems.probe(|| drop(read(self))).first() {
+                    Some(report) if !report.needs_quotes => {
+                        format!("as an item it is invalid too: {}", report.problem.message)
+                    }
+                    None if matches!(self.node.value, Value::Number(_)) => format!("write [{scalar}]"),
+                    _ => format!("write [{}]", flow_scalar(scalar)),
+                };
+                self.report_with_hint(format!("expected a list, not {kind}"), hint);
                 None
             }
             other => self.type_mismatch("a list", other),
         }
     }
 
-    /// Reads a string. Unquoted numbers and booleans are rejected.
+    /// Reads a string. An unquoted number or boolean is a problem, since other YAML parsers would read `1.30` as 1.3.
+    /// Its text is still returned: if the caller refuses that too, its problem replaces the advice to add quotes.
     pub fn text(&self) -> Option<String> {
-        match &self.node.value {
-            Value::Text(text) => Some(text.clone()),
-            Value::Number(number) => {
-                // Other YAML parsers would read `1.30` as 1.3.
-                self.report_with_hint(
-                    format!("{number} is a number, not text"),
-                    format!("write \"{number}\""),
-                );
-                None
-            }
-            Value::Boolean(boolean) => {
-                self.report_with_hint(
-                    format!("{boolean} is a boolean, not text"),
-                    format!("write \"{boolean}\""),
-                );
-                None
-            }
-            other => self.type_mismatch("text", other),
-        }
+        let text = match &self.node.value {
+            Value::Text(text) => return Some(text.clone()),
+            Value::Number(number) => number.clone(),
+            Value::Boolean(boolean) => boolean.to_string(),
+            other => return self.type_mismatch("text", other),
+        };
+        let message = format!("{text} is {}, not text", self.node.value.type_name());
+        let problem = self.problem(message, Some(format!("write \"{text}\"")));
+        self.problems.add(Report { problem, needs_quotes: true });
+        Some(text)
     }
 
     /// Reads a string, number or boolean as it is written: `0644` and `True` stay as they are.
@@ -221,13 +221,17 @@ impl<'a> Field<'a> {
     }
 
     fn add_problem(&self, message: String, hint: Option<String>) {
+        self.problems.push(self.problem(message, hint));
+    }
+
+    fn problem(&self, message: String, hint: Option<String>) -> Problem {
         let (line, column) = (self.node.line, self.node.column);
         let typography_hint = || match &self.node.value {
             Value::Text(text) => typography::hint(text).map(str::to_owned),
             _ => None,
         };
         let hint = hint.or_else(typography_hint);
-        self.problems.push(Problem { line, column, path: self.path.clone(), message, hint });
+        Problem { line, column, path: self.path.clone(), message, hint }
     }
 }
 
@@ -355,6 +359,24 @@ mod tests {
         let problems = Problems::default();
         Field::root(&tree, &problems).mapping().unwrap().required("version", Field::text);
         assert_eq!(problems.into_sorted()[0].hint.as_deref(), Some("write \"1.30\""));
+    }
+
+    #[test]
+    fn advises_quotes_and_brackets_only_if_the_key_accepts_the_result() {
+        let messages = problem_messages("a: 7\nb: '*.lan'\nc: 7\nd: 7\ne: x", |root| {
+            let mut keys = root.mapping().unwrap();
+            keys.required("a", |f| f.one_of(&[("red", ())]));
+            keys.required("b", |f| f.list(Field::text));
+            keys.required("c", |f| f.list(Field::text));
+            keys.required("d", |f| f.list(|f| f.integer(0..=9_u8)));
+            keys.required("e", |f| f.list(|f| f.integer(0..=9_u8)));
+        });
+        let endings =
+            ["one of: red", r#"write ["*.lan"]"#, r#"write ["7"]"#, "write [7]", "whole number, not text"];
+        assert_eq!(messages.len(), endings.len(), "{messages:?}");
+        for (message, ending) in messages.iter().zip(endings) {
+            assert!(message.ends_with(ending), "{message}");
+        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ mod field;
 pub mod kubectl;
 mod parse;
 mod problem;
+mod protection;
 mod scalar;
 mod suggest;
 mod tree;
@@ -35,9 +36,10 @@ mod write;
 pub use field::{Field, MappingReader};
 pub use parse::{MAX_BYTES, parse, parse_all, parse_with_limit};
 pub use problem::{Problem, Problems};
+pub use protection::{Protection, add_protection_hints, empty_protections};
 pub use suggest::closest;
 pub use tree::{Entry, Node, Value};
-pub use write::write;
+pub use write::{flow_scalar, write};
 pub use yaml_tree::MAX_DEPTH;
 
 // Lets the tests in `tests/` refer to the crate by its name.

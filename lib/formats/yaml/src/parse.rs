@@ -122,12 +122,14 @@ pub(crate) fn syntax_problem(tree: &Tree) -> Option<Problem> {
 
 impl From<yaml_tree::Error> for Problem {
     fn from(error: yaml_tree::Error) -> Self {
+        let is_about_anchor = matches!(&error.kind, ErrorKind::Syntax(reason) if reason.contains("anchor"));
         let message = match error.kind {
             ErrorKind::Syntax(reason) => format!("invalid YAML: {reason}"),
             ErrorKind::TooDeep => format!("nested deeper than {MAX_DEPTH} levels"),
             ErrorKind::Alias(reason) => reason.to_owned(),
         };
-        problem((error.line, error.column), "", message, None)
+        let hint = is_about_anchor.then_some("quote the text if it begins with `*` or `&`");
+        problem((error.line, error.column), "", message, hint)
     }
 }
 
@@ -196,6 +198,13 @@ mod tests {
     fn rejects_anchors_aliases_and_tags() {
         let problems = parse("a: &x 1\nb: *x\nc: !!str 1\n").unwrap_err();
         assert_eq!(problems.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), ["a", "b", "c"]);
+    }
+
+    #[test]
+    fn advises_quotes_for_a_wildcard() {
+        for text in ["a: [*]", "a: *.lan"] {
+            assert!(single_problem(text).hint.unwrap().starts_with("quote"), "{text}");
+        }
     }
 
     #[test]

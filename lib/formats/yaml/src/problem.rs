@@ -44,15 +44,34 @@ const MAX_PROBLEMS: usize = 1000;
 
 /// Collects the problems found while a document is read.
 #[derive(Debug, Default)]
-pub struct Problems(RefCell<Vec<Problem>>);
+pub struct Problems(RefCell<Vec<Report>>);
+
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub(crate) problem: Problem,
+    /// Whether the value only needs quotes, unless a later problem of the same field shows that they do not help.
+    pub(crate) needs_quotes: bool,
+}
 
 impl Problems {
     /// Adds a problem. Problems beyond the first 1,000 are dropped.
     pub fn push(&self, problem: Problem) {
-        let mut problems = self.0.borrow_mut();
-        if problems.len() < MAX_PROBLEMS {
-            problems.push(problem);
+        self.add(Report { problem, needs_quotes: false });
+    }
+
+    pub(crate) fn add(&self, report: Report) {
+        let mut reports = self.0.borrow_mut();
+        reports.retain(|earlier| !earlier.needs_quotes || earlier.problem.path != report.problem.path);
+        if reports.len() < MAX_PROBLEMS {
+            reports.push(report);
         }
+    }
+
+    /// Runs `read`, and returns its problems instead of collecting them.
+    pub(crate) fn probe(&self, read: impl FnOnce()) -> Vec<Report> {
+        let earlier = self.0.take();
+        read();
+        self.0.replace(earlier)
     }
 
     /// Returns whether no problem has been reported.
@@ -63,12 +82,12 @@ impl Problems {
     /// Returns whether a problem was reported at `path` or in a field below it.
     pub fn any_under(&self, path: &str) -> bool {
         let is_within = |rest: &str| rest.is_empty() || rest.starts_with(['.', '[']);
-        self.0.borrow().iter().any(|problem| problem.path.strip_prefix(path).is_some_and(is_within))
+        self.0.borrow().iter().any(|report| report.problem.path.strip_prefix(path).is_some_and(is_within))
     }
 
     /// Returns the problems sorted by position.
     pub fn into_sorted(self) -> Vec<Problem> {
-        let mut problems = self.0.into_inner();
+        let mut problems: Vec<_> = self.0.into_inner().into_iter().map(|report| report.problem).collect();
         problems.sort();
         problems
     }

@@ -8,6 +8,13 @@ pub fn write(value: &Value, format_string: fn(&str) -> String) -> String {
     write_block(value, "", format_string)
 }
 
+/// Formats text so that it is read as that text, also inside brackets. Adds quotes only if they are needed.
+pub fn flow_scalar(text: &str) -> String {
+    let is_plain =
+        crate::parse(&format!("[{text}]")).is_ok_and(|list| list.value.to_json() == Value::from([text]));
+    if is_plain { text.to_owned() } else { Value::from(text).to_string() }
+}
+
 /// Formats a value as complete lines.
 fn write_block(value: &Value, indent: &str, format_string: fn(&str) -> String) -> String {
     let nested = |value| write_block(value, &format!("{indent}  "), format_string);
