@@ -23,6 +23,7 @@ mod query;
 #[cfg(feature = "schema")]
 mod schema;
 mod secret_files;
+mod switches;
 mod time_warnings;
 mod topic_step;
 mod transform;
@@ -43,6 +44,7 @@ pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use secret_files::map_url_files;
+pub use switches::empty_protections;
 pub use topic_step::TopicStep;
 pub use transform::Transform;
 pub use units::{Size, Span};

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use yaml::{Field, MappingReader, Problem, Problems, Value};
+use yaml::{Field, MappingReader, Problem, Problems, Protection, Value};
 
 use crate::pattern;
 use crate::pipeline::{Group, Pipeline, Secret, SecretKind, Service, Stage, Variables, Workspace};
@@ -19,6 +19,17 @@ pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
         _ => Err(problems.into_sorted()),
     }
+}
+
+/// Returns a warning for each protection whose key has no value.
+pub(crate) fn empty_protections(text: &str) -> Vec<Problem> {
+    let protections = [
+        Protection::new("stages.**.approval", "true", "the stage runs without an approval"),
+        Protection::new("stages.**.branches", "[main]", "it does not limit the stage to any branches"),
+        Protection::new("stages.**.tags", "[\"v*\"]", "it does not limit the stage to any tags"),
+        Protection::new("stages.**.user", "\"1000\"", "the container keeps its default user"),
+    ];
+    yaml::empty_protections(text, &protections)
 }
 
 fn parse_pipeline(root: &Field) -> Option<Pipeline> {

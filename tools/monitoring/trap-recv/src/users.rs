@@ -29,7 +29,7 @@ struct User {
 
 impl Users {
     pub(crate) fn read(file: &Input) -> Result<Self> {
-        let users_file = file.parse_document(parse)?;
+        let users_file = file.parse_document_with_warnings(parse, empty_protections)?;
         let read_secret = |source: &SecretRef| {
             let mut source = source.clone();
             file.locate_secrets(&mut source);
@@ -59,6 +59,19 @@ impl Users {
     pub(crate) fn login(&self, name: &[u8]) -> Option<&UsmUser> {
         self.logins.get(name)
     }
+}
+
+fn empty_protections(text: &str) -> Vec<Problem> {
+    let protections = [
+        yaml::Protection::new("communities", "[env:COMMUNITY]", "every community is accepted"),
+        yaml::Protection::new("users.*.password", "env:PASSWORD", "this user's traps need no password"),
+        yaml::Protection::new(
+            "users.*.privacy_password",
+            "env:PRIVACY",
+            "this user's traps need no encryption",
+        ),
+    ];
+    yaml::empty_protections(text, &protections)
 }
 
 fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {

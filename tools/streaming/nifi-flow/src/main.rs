@@ -315,7 +315,8 @@ fn secrets_to_read(should_renew: bool) -> SecretSelection {
 
 impl RenderArgs {
     fn read_pipeline(&self) -> cli::Result<Pipeline> {
-        let mut document = self.pipeline.parse_document(pipeline::parse)?;
+        let mut document =
+            self.pipeline.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
         if let Some(kafka) = &mut document.kafka {
             if kafka.takes_platform_login() {
                 kafka.login = self.platform.kafka_login(pipeline::KafkaLogin::new)?;

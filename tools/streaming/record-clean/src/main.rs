@@ -245,7 +245,11 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
+    let document = args
+        .pipeline
+        .as_ref()
+        .map(|file| file.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections))
+        .transpose()?;
     let rules = load_rules(args, document.as_ref())?;
     if rules.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
         // A jq expression may recurse deeper than the main thread's stack allows.
