@@ -44,7 +44,10 @@ pub(crate) struct Facts {
     pub(crate) hostname: String,
     pub(crate) user: String,
     pub(crate) root_access: RootAccess,
+    /// The port to which ssh has connected.
     pub(crate) port: u16,
+    /// The port on which sshd listens. It differs behind a forwarded port.
+    pub(crate) server_port: u16,
     pub(crate) is_enforcing_selinux: bool,
     pub(crate) os: Option<String>,
     /// At least one. The first is for the cluster.
@@ -83,12 +86,44 @@ pub(crate) fn choose_links(hosts: &mut [&mut Facts], wanted: &[Cidr]) -> Option<
     first.links.iter().map(|link| link.network).find(is_common)
 }
 
+/// Returns the host and port of `[ssh://][USER@]HOST[:PORT]`.
+pub(crate) fn host_and_port(destination: &str) -> (&str, Option<u16>) {
+    let address = destination.trim_start_matches("ssh://").rsplit('@').next().unwrap_or_default();
+    values::Address::split(address.trim_end_matches('/')).unwrap_or((address, None))
+}
+
+fn ssh_command(destination: &str, args: &InitArgs, options: &[&str]) -> Command {
+    let mut command = Command::new("ssh");
+    command.args(options).args(ssh::client::batch_args(CONNECT_TIMEOUT, args.accept_new, Vec::new()));
+    command.args(args.ssh_config.iter().flat_map(|file| ["-F".as_ref(), file.as_os_str()]));
+    command.args(args.user.iter().flat_map(|user| ["-l", user]));
+    // ssh takes a port only in a URL.
+    let needs_scheme = host_and_port(destination).1.is_some() && !destination.starts_with("ssh://");
+    command.arg("--").arg(if needs_scheme { format!("ssh://{destination}") } else { destination.to_owned() });
+    command
+}
+
+/// Returns the port that ssh derives from its arguments and its configuration.
+fn client_port(destination: &str, args: &InitArgs) -> Option<u16> {
+    let mut command = ssh_command(destination, args, &["-G"]);
+    let settings = process::run(&mut command, &RunOptions::with_timeout(TIMEOUT)).ok()?.stdout;
+    String::from_utf8_lossy(&settings).lines().find_map(|line| line.strip_prefix("port ")?.parse().ok())
+}
+
 pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
     let context = format!("asking {destination}");
-    let mut command = Command::new("ssh");
-    command.args(ssh::client::batch_args(CONNECT_TIMEOUT, args.accept_new, Vec::new()));
-    command.args(args.ssh_config.iter().flat_map(|file| ["-F".as_ref(), file.as_os_str()]));
-    command.args(args.user.iter().flat_map(|user| ["-l", user])).args(["--", destination, "sh"]);
+    let (host, port) = host_and_port(destination);
+    // In a document, port 22 leaves the choice to ssh's configuration.
+    if let Some(other) = port.filter(|port| *port == 22).and_then(|_| client_port(host, args))
+        && other != 22
+    {
+        let reason = format!("your ssh configuration gives {host} port {other}, which cluster-up would use");
+        return Err(
+            Error::invalid(context, reason).hint("give port 22 a Host entry of its own, and name that")
+        );
+    }
+    let mut command = ssh_command(destination, args, &[]);
+    command.arg("sh");
     let options = RunOptions { input: SCRIPT.into(), ..RunOptions::with_timeout(TIMEOUT) };
     let output = process::run(&mut command, &options).context(&context)?;
     if !output.exit.success() {
@@ -107,8 +142,9 @@ pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
             failure => failure.and_then(ssh::classify::hint).into_iter().fold(error, Error::hint),
         });
     }
-    parse(&String::from_utf8_lossy(&output.stdout), args.vip)
-        .ok_or_else(|| Error::invalid(context, "`ip address` shows no address; is iproute2 installed?"))
+    let facts = parse(&String::from_utf8_lossy(&output.stdout), args.vip)
+        .ok_or_else(|| Error::invalid(context, "`ip address` shows no address; is iproute2 installed?"))?;
+    Ok(Facts { port: port.or_else(|| client_port(destination, args)).unwrap_or(22), ..facts })
 }
 
 fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
@@ -152,6 +188,7 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
             _ => RootAccess::None,
         },
         port,
+        server_port: port,
         is_enforcing_selinux: word("selinux", 1).as_deref() == Some("1"),
         os: word("os", 1),
         links: Some(links).filter(|links| !links.is_empty())?,
@@ -194,7 +231,7 @@ mod tests {
     fn otherwise_takes_the_address_that_ssh_reached() {
         let facts = parse(OUTPUT, None).unwrap();
         assert_eq!(
-            (facts.links[0].interface.as_str(), facts.port, facts.os.as_deref()),
+            (facts.links[0].interface.as_str(), facts.server_port, facts.os.as_deref()),
             ("eno1", 2222, Some("debian-12"))
         );
     }

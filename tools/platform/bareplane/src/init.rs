@@ -55,7 +55,7 @@ pub(crate) struct InitArgs {
     /// Hosts that become balancers, as ssh reaches them
     #[arg(long, value_name = "HOST", value_delimiter = ',', requires_all = ["vip", "control_plane"])]
     lb: Vec<String>,
-    /// Hosts that become control planes
+    /// Hosts that become control planes: `[USER@]HOST[:PORT]`, or an alias of ssh
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     control_plane: Vec<String>,
     /// Hosts that become workers
@@ -217,6 +217,15 @@ fn warn_of_missing_settings(hosts: &[Host], document: &str) {
             "use --user root, or install sudo",
         );
     }
+    for host in hosts.iter().filter(|host| host.facts.port != host.facts.server_port) {
+        let Facts { port, server_port, .. } = host.facts;
+        cli::warn_with_hint(
+            format!("{} is reached through port {port}, but its sshd listens on {server_port}", host.name),
+            format!(
+                "if you switch the firewall on, write `firewall: {{open: [{{port: {server_port}/tcp}}]}}`"
+            ),
+        );
+    }
     for SetupProblem { problem, .. } in platform::setup_problems(document) {
         cli::warn_with_hint(
             format!("{}: {}", problem.path, problem.message),
@@ -240,6 +249,7 @@ fn example_hosts() -> Vec<Host> {
             user,
             root_access: RootAccess::Login,
             port: 22,
+            server_port: 22,
             is_enforcing_selinux: false,
             os,
             links: vec![Link { interface, address, network: Cidr::enclosing(address, 24)? }],
@@ -277,10 +287,9 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
         for ((destination, roles), result) in batch.iter().zip(results) {
             match result {
                 Ok(facts) => {
-                    let destination = without_user(destination).to_owned();
                     hosts.push(Host {
-                        name: host_name(&destination, &facts),
-                        destination,
+                        name: host_name(destination, &facts),
+                        destination: discover::host_and_port(destination).0.to_owned(),
                         roles: roles.clone(),
                         facts,
                     });
@@ -320,15 +329,12 @@ fn choose_network(hosts: &mut [Host], args: &InitArgs) -> Result<()> {
     }
 }
 
-/// Returns the host of `[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`.
-fn without_user(destination: &str) -> &str {
-    let host = destination.trim_start_matches("ssh://").rsplit('@').next().unwrap_or_default();
-    values::Address::split(host).map_or(host, |(host, _)| host)
-}
-
-/// Returns the first label of the destination, or of the host's own name if the destination is an address.
+/// Returns the first label of the destination, or of the host's own name if the destination is an address or forwards
+/// a port to it.
 fn host_name(destination: &str, facts: &Facts) -> String {
-    let name = if destination.parse::<IpAddr>().is_ok() { &facts.hostname } else { destination };
+    let (host, port) = discover::host_and_port(destination);
+    let is_forwarded = port.is_some_and(|port| port != facts.server_port);
+    let name = if is_forwarded || host.parse::<IpAddr>().is_ok() { &facts.hostname } else { host };
     name.split('.').next().unwrap_or_default().to_lowercase()
 }
 
@@ -459,8 +465,8 @@ mod tests {
         let mut hosts = example_hosts().split_off(2);
         hosts[0].facts.root_access = RootAccess::SudoWithPassword;
         hosts[0].facts.user = "ops".to_owned();
-        hosts[1].destination = without_user("ssh://root@CP2.lan:22").to_owned();
-        hosts[2].destination = without_user("root@fd00::3").to_owned();
+        hosts[1].destination = discover::host_and_port("ssh://root@CP2.lan:22").0.to_owned();
+        hosts[2].destination = discover::host_and_port("root@fd00::3").0.to_owned();
         let text = render_platform("shop", &hosts, None, &["by_name: true".to_owned()]).unwrap();
         let logins: Vec<_> = platform::parse(&text).unwrap().host_entries().map(|host| host.ssh).collect();
         let lines = logins.iter().map(|ssh| {

@@ -32,7 +32,7 @@
 //!
 //! Given hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
 //! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.
-//! It also writes how it logged in: by which name, as which user, with which ssh configuration, and whether sudo
+//! It also writes how it logged in: by which name and port, as which user, with which ssh configuration, and whether sudo
 //! is needed. So cluster-up(1) needs no option.
 //!
 //! `init pipeline --url` writes the steps that copy the tables of a database to Iceberg; see db-capture(1). If the
