@@ -199,10 +199,17 @@ impl Addon<'_, '_> {
     fn install(&self, recorded: Option<&Record>) -> Outcome {
         let (Args { name, namespace, .. }, chart) = (self.args, self.file("tgz"));
         let (kind, manifest, digests) = if exists(&chart) {
-            let release = self
-                .step
-                .read(&["helm", "get", "manifest", "--namespace", namespace, name])
-                .unwrap_or_default();
+            let release = match self.step.read(&["helm", "get", "manifest", "--namespace", namespace, name]) {
+                // Without an answer, another owner's release could be taken over.
+                Err(error) if recorded.is_none() && !error.to_string().contains("not found") => {
+                    let why = "not checked whether a release of this name exists";
+                    let finding =
+                        self.step.finding("addon-owner", why, "run this again when the API answers");
+                    let finding = finding.with_current(error.to_string());
+                    return Err(Finding { target: name.clone(), status: Status::Unknown, ..finding }.into());
+                }
+                release => release.unwrap_or_default(),
+            };
             if recorded.is_none() && !release.is_empty() {
                 let why = "a release of this name exists, which cluster-up did not install";
                 return Err(self.refuse("addon-owner", "", why, "uninstall it, or leave the add-on out"));

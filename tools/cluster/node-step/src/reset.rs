@@ -175,7 +175,14 @@ fn is_cluster_rule(line: &str) -> bool {
 
 fn reset_packet_filter(step: &mut Step) -> Result {
     for name in ["iptables", "ip6tables"] {
-        let rules = step.read(&[&format!("{name}-save")]).unwrap_or_default();
+        let rules = match step.read(&[&format!("{name}-save")]) {
+            // A kernel without IPv6 fails too, and has no rules.
+            Err(error) if name == "iptables" && step.has("iptables-save") => {
+                cli::warn(format!("the cluster's rules may stay until the next reboot: {error}"));
+                continue;
+            }
+            rules => rules.unwrap_or_default(),
+        };
         if rules.lines().any(is_cluster_rule) {
             let others: String = rules.split_inclusive('\n').filter(|line| !is_cluster_rule(line)).collect();
             step.change(name, Action::Delete, |step| {
