@@ -1,6 +1,7 @@
 //! Cross-field validation of the platform document.
 
 mod balancing;
+mod calendar;
 mod catalog;
 mod cluster;
 mod cron;

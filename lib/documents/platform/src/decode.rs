@@ -23,8 +23,11 @@ use crate::{defaults, rules};
 
 /// Decodes the whole document; `None` if it or a required section is not a mapping.
 pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
-    let other_formats: [(&str, &[&str]); 2] = [
+    let other_formats: [(&str, &[&str]); 5] = [
+        ("a pipeline document, not a platform document", &["name", "topics"]),
+        ("a pipeline document, not a platform document", &["name", "databases"]),
         ("a pipeline document, not a platform document", &["topics", "sources"]),
+        ("a CI document, not a platform document", &["stages"]),
         ("a Kubernetes manifest, not a platform document", &["apiVersion", "kind"]),
     ];
     if root.reject_other_document(&other_formats) {

@@ -20,6 +20,7 @@ mod secret_files;
 mod select;
 mod services;
 mod settings;
+mod switches;
 mod view;
 
 pub use catalog::{METALLB_POOL, host_and_port};
@@ -35,7 +36,7 @@ pub use operation::{
 pub use protection::{Firewall, Hardening, KubeletCertificates, OpenPort, Tls};
 #[cfg(feature = "schema")]
 pub use schema::schema;
-pub use select::Selector;
+pub use select::{Risk, Selector, UnmatchedTerm};
 pub use services::{Addon, ImageUpdates, Logging, Login, Logins, Mail, Monitoring, Notify, WatchedImage};
 pub use settings::{
     ApiServer, Audit, AuditLevel, Backup, CertificateRenewal, Component, Encryption, EncryptionProvider,
@@ -80,9 +81,16 @@ pub fn setup_problems(text: &str) -> Vec<SetupProblem> {
 /// Returns what can be set up, but will not work; nothing if [`parse`] refuses the document.
 pub fn warnings(text: &str) -> Vec<Problem> {
     match (parse(text), yaml::parse(text)) {
-        (Ok(platform), Ok(tree)) => check::warnings::find(&platform, &tree),
+        (Ok(platform), Ok(tree)) => {
+            [empty_protections(text), check::warnings::find(&platform, &tree)].concat()
+        }
         _ => Vec::new(),
     }
+}
+
+/// Returns those of the [`warnings`] that name a protection whose key has no value.
+pub fn empty_protections(text: &str) -> Vec<Problem> {
+    yaml::empty_protections(text, &switches::PROTECTIONS)
 }
 
 fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {
@@ -98,7 +106,11 @@ fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Prob
             derive::fill_derived(&mut platform);
             Ok(platform)
         }
-        _ => Err(problems.into_sorted()),
+        _ => {
+            let mut problems = problems.into_sorted();
+            yaml::add_protection_hints(&mut problems, &tree, &switches::PROTECTIONS);
+            Err(problems)
+        }
     }
 }
 

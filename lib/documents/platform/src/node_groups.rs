@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use host_records::HostEntry;
 use serde::{Serialize, Serializer};
 
 use crate::settings::{Component, Flags, is_default};
-use crate::{Host, Platform, Role, Selector};
+use crate::{Host, Platform, Role, Selector, UnmatchedTerm};
 
 /// Settings of the nodes that a selector matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -25,6 +26,12 @@ pub struct NodeGroup {
     /// Settings of the kubelets, over those of `cluster.kubelet`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kubelet: Component,
+}
+
+impl NodeGroup {
+    pub(crate) fn unmatched_terms(&self, hosts: &[HostEntry]) -> Vec<UnmatchedTerm> {
+        self.select.parse::<Selector>().map(|selector| selector.unmatched_terms(hosts)).unwrap_or_default()
+    }
 }
 
 /// A taint of a node. Its key and effect identify it.
@@ -143,6 +150,23 @@ mod tests {
             let problems = crate::parse(&with_groups(&format!("{{{group}}}"))).unwrap_err();
             assert_eq!(problems[0].path, format!("cluster.node_groups[0].{field}"));
         }
+    }
+
+    #[test]
+    fn names_each_term_without_a_host_and_refuses_a_misspelt_exclusion() {
+        let counts = |select: &str| {
+            let document = with_groups(&format!("{{select: '{select}'}}"));
+            let warnings = crate::warnings(&document);
+            (
+                warnings.len(),
+                crate::setup_problems(&document).iter().filter(|found| found.part == "groups").count(),
+            )
+        };
+        assert_eq!(counts("name=w1 || name=w2"), (0, 0));
+        assert_eq!(counts("name=w1 || name=W2"), (1, 0));
+        assert_eq!(counts("role=worker && name!=W2"), (0, 1));
+        // The worker w9 may have left the cluster.
+        assert_eq!(counts("role=worker && name!=w9"), (1, 0));
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub(crate) fn dns_label(field: &Field) -> Option<String> {
         if suggestion.is_empty() {
             field.report(message);
         } else {
-            field.report_with_hint(message, format!("write {suggestion}"));
+            field.report_with_hint(message, format!("write {}", yaml::flow_scalar(suggestion)));
         }
     } else {
         return Some(label);
@@ -224,13 +224,20 @@ pub(crate) fn ipv6(field: &Field) -> Option<Ipv6Addr> {
     }
 }
 
+fn is_unreachable(address: IpAddr) -> bool {
+    address.is_loopback()
+        || address.is_unspecified()
+        || address.is_multicast()
+        || address == Ipv4Addr::BROADCAST
+}
+
 /// Validates an IP address that other hosts can reach.
 pub(crate) fn address(field: &Field) -> Option<IpAddr> {
     let address_text = field.text()?;
     let Ok(address) = address_text.parse::<IpAddr>() else {
         let excerpt: String = address_text.chars().take(64).collect();
         match address_text.split_once('/') {
-            Some((without_prefix, _)) if without_prefix.parse::<IpAddr>().is_ok() => {
+            Some((without_prefix, _)) if without_prefix.parse().is_ok_and(|ip| !is_unreachable(ip)) => {
                 field.report_with_hint(
                     format!("{excerpt} is a network, not an address"),
                     format!("write {without_prefix}"),
@@ -240,16 +247,12 @@ pub(crate) fn address(field: &Field) -> Option<IpAddr> {
         }
         return None;
     };
-    let is_unreachable = match address {
-        IpAddr::V4(v4) => v4.is_loopback() || v4.is_unspecified() || v4.is_multicast() || v4.is_broadcast(),
-        IpAddr::V6(v6) => v6.is_loopback() || v6.is_unspecified() || v6.is_multicast(),
-    };
-    if is_unreachable {
+    if is_unreachable(address) {
         field.report(format!(
             "{address} is loopback, multicast or unspecified: other machines cannot reach it"
         ));
     }
-    (!is_unreachable).then_some(address)
+    (!is_unreachable(address)).then_some(address)
 }
 
 /// Validates the location of a secret.

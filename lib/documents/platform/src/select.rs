@@ -8,12 +8,15 @@
 //! A KEY is `role`, `name`, `os`, `ip`, `ip6`, `interface`, `kubernetes`, or a label. A PATTERN may have
 //! the wildcards of bareplane(7).
 
+mod unmatched;
+
 use std::str::FromStr;
 
 use values::wildcard;
 
 use host_records::HostEntry;
 
+pub use self::unmatched::{Risk, UnmatchedTerm};
 use crate::Role;
 
 /// A boolean expression that selects hosts.
@@ -39,16 +42,6 @@ impl Selector {
             Self::Not(term) => !term.matches(host),
             Self::And(a, b) => a.matches(host) && b.matches(host),
             Self::Or(a, b) => a.matches(host) || b.matches(host),
-        }
-    }
-
-    /// Returns the label keys that the selector refers to.
-    pub fn labels(&self) -> Vec<&str> {
-        match self {
-            Self::Match(key, _) if BUILTIN_KEYS.contains(&key.as_str()) => Vec::new(),
-            Self::Match(key, _) => vec![key],
-            Self::Not(term) => term.labels(),
-            Self::And(a, b) | Self::Or(a, b) => [a.labels(), b.labels()].concat(),
         }
     }
 }
@@ -185,12 +178,6 @@ mod tests {
     fn missing_label_matches_no_value() {
         assert_eq!(selected_hosts("zone!=a && role=lb"), "lb1 lb2");
         assert_eq!(selected_hosts("rack=*"), "");
-    }
-
-    #[test]
-    fn treats_unknown_keys_as_labels() {
-        let selector: Selector = "role=lb && (zone=a || !rack!=7)".parse().unwrap();
-        assert_eq!(selector.labels(), ["zone", "rack"]);
     }
 
     #[test]

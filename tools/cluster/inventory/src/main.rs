@@ -43,6 +43,7 @@
 //! An expression joins `KEY=VALUE` and `KEY!=VALUE` with `&&`, `||`, `!` and
 //! parentheses. A key is `role`, `name`, `os`, `ip`, `ip6`, `interface`,
 //! `kubernetes` or a label. A value may have `*`, `?` and `[0-9]`.
+//! Each term that matches no host gets a warning.
 //!
 //! # Ansible groups
 //!
@@ -68,7 +69,6 @@ mod source;
 mod text;
 mod value;
 
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
@@ -173,7 +173,7 @@ impl SelectionArgs {
     fn hosts(&self) -> cli::Result<Vec<HostEntry>> {
         let platform = read_with_paths(&self.file)?;
         warn_implicit_etcd_members(&platform);
-        self.select.iter().for_each(|select| warn_unknown_labels(select, &platform));
+        self.select.iter().for_each(|select| warn_unmatched_terms(select, &platform));
         let is_selected = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
         Ok(platform.host_entries().filter(is_selected).collect())
     }
@@ -236,13 +236,14 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         Command::Select { expression, file } => {
             let platform = read_with_paths(file)?;
             warn_implicit_etcd_members(&platform);
-            warn_unknown_labels(expression, &platform);
+            warn_unmatched_terms(expression, &platform);
             emit_hosts(platform.host_entries().filter(|host| expression.matches(host)), out)
         }
         Command::Nodes(view) => emit_hosts(view.hosts()?, out),
         Command::Hosts(view) => {
-            let hosts_text =
-                text::render_hosts_file(&view.file.parse_document(platform::parse)?, view.select.as_ref());
+            let platform = view.file.parse_document(platform::parse)?;
+            view.select.iter().for_each(|select| warn_unmatched_terms(select, &platform));
+            let hosts_text = text::render_hosts_file(&platform, view.select.as_ref());
             out.write(hosts_text.as_bytes())?;
             Ok(Answer::from(!hosts_text.is_empty()))
         }
@@ -266,13 +267,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     }
 }
 
-/// Warns of labels in the selector that no host has.
-fn warn_unknown_labels(select: &Selector, platform: &Platform) {
-    let known_labels: BTreeSet<_> =
-        platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
-    for label in select.labels().into_iter().filter(|label| !known_labels.contains(*label)) {
-        let known_labels = known_labels.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        cli::warn_with_hint(format!("no host has a label {label}"), format!("there are: {known_labels}"));
+fn warn_unmatched_terms(select: &Selector, platform: &Platform) {
+    for term in select.unmatched_terms(&platform.host_entries().collect::<Vec<_>>()) {
+        cli::warn_with_hint(term.message, term.hint);
     }
 }
 

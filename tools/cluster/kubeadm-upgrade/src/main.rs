@@ -171,7 +171,11 @@ fn check_skew(args: &NodeArgs, selector: Option<&Selector>, out: &mut Out) -> cl
         return Err(Error::invalid("checking the cluster", reason).hint("run this on a control plane"));
     }
     let cluster = node.api()?.cluster().context("reading the cluster's versions")?;
-    let entries = node.platform.host_entries().filter(|entry| selector.is_none_or(|s| s.matches(entry)));
+    let entries: Vec<_> = node.platform.host_entries().collect();
+    for term in selector.iter().flat_map(|selector| selector.unmatched_terms(&entries)) {
+        cli::warn_with_hint(term.message, term.hint);
+    }
+    let entries = entries.into_iter().filter(|entry| selector.is_none_or(|s| s.matches(entry)));
     let selected: Vec<_> = entries.map(|entry| entry.name).collect();
     out.emit_findings(skew::check_cluster(&node.platform, &selected, &cluster))
 }

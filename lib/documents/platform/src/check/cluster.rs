@@ -5,19 +5,21 @@ use std::net::IpAddr;
 use cidr::Family;
 
 use super::Validator;
+use crate::Risk;
 use crate::model::Role;
 use crate::rules::version_numbers;
 
 /// A check of a valid document, with the part of cluster-up that would fail.
 type SetupCheck = (&'static str, fn(&Validator));
 
-pub(super) const SETUP_CHECKS: [SetupCheck; 7] = [
+pub(super) const SETUP_CHECKS: [SetupCheck; 8] = [
     ("packages", |validator| validator.check_containerd()),
     ("balancers", |validator| validator.check_balancer_ports()),
     ("init", |validator| validator.check_common_endpoint()),
     ("init", |validator| validator.check_control_plane()),
     ("init", |validator| validator.check_node_families(true)),
     ("join", |validator| validator.check_node_families(false)),
+    ("groups", |validator| validator.check_group_exclusions()),
     ("updates", |validator| validator.check_update_schedule()),
 ];
 
@@ -112,6 +114,22 @@ impl Validator<'_> {
             if let Some((program, host)) = user {
                 let message = format!("port {port} is used by {program} on {}", host.name);
                 self.report(format!("load_balancing.{key}"), message);
+            }
+        }
+    }
+
+    /// A misspelt exclusion would give a group's taints to the host that it was to spare.
+    fn check_group_exclusions(&self) {
+        let hosts: Vec<_> = self.platform.host_entries().collect();
+        for (index, group) in self.platform.cluster.node_groups.iter().enumerate() {
+            for term in
+                group.unmatched_terms(&hosts).into_iter().filter(|term| term.risk == Risk::Misspelling)
+            {
+                self.report_with_hint(
+                    format!("cluster.node_groups[{index}].select"),
+                    term.message,
+                    term.hint,
+                );
             }
         }
     }

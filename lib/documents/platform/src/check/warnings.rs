@@ -5,7 +5,7 @@ use yaml::{Node, Problem, Problems};
 
 use super::Validator;
 use crate::catalog::Source;
-use crate::{Platform, Role};
+use crate::{Platform, Risk, Role};
 
 pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     let problems = Problems::default();
@@ -14,6 +14,7 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_balancers_share_a_segment();
     validator.check_tag_rules();
     validator.check_node_groups();
+    validator.check_schedules();
     validator.check_flag_effects();
     validator.check_certificates_are_used();
     for (index, addon) in platform.addons.iter().enumerate().filter(|(_, addon)| addon.is_chart()) {
@@ -118,12 +119,34 @@ impl Validator<'_> {
 
     fn check_node_groups(&self) {
         let platform = self.platform;
+        let hosts: Vec<_> = platform.host_entries().collect();
         for (index, group) in platform.cluster.node_groups.iter().enumerate() {
+            let path = format!("cluster.node_groups[{index}].select");
             if !platform.hosts.iter().any(|host| platform.is_in_group(host, group)) {
                 self.report_with_hint(
-                    format!("cluster.node_groups[{index}].select"),
+                    &path,
                     "it matches no node",
                     "select by name, role, or a key of hosts[].labels",
+                );
+            }
+            for term in group.unmatched_terms(&hosts).into_iter().filter(|term| term.risk < Risk::Misspelling)
+            {
+                self.report_with_hint(&path, term.message, term.hint);
+            }
+        }
+    }
+
+    fn check_schedules(&self) {
+        let cluster = &self.platform.cluster;
+        for (section, schedule) in [
+            ("backup", cluster.backup.as_ref().map(|backup| &backup.schedule)),
+            ("certificate_renewal", cluster.certificate_renewal.as_ref().map(|renewal| &renewal.schedule)),
+        ] {
+            if schedule.is_some_and(|schedule| schedule != "off" && !super::calendar::is_event(schedule)) {
+                self.report_with_hint(
+                    format!("cluster.{section}.schedule"),
+                    "not a calendar event of systemd.time(7), so the timer cannot be set up",
+                    "write for example `schedule: \"03:00\"`",
                 );
             }
         }

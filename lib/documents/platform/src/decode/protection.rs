@@ -1,6 +1,8 @@
 //! Decodes the firewall, hardening and TLS.
 
-use yaml::Field;
+use std::num::NonZeroU16;
+
+use yaml::{Field, Value};
 
 use super::decode_allowed_networks;
 use super::operation::cni_port;
@@ -14,6 +16,13 @@ pub(super) fn decode_firewall(field: &Field) -> Option<Firewall> {
 }
 
 fn decode_open_port(field: &Field) -> Option<OpenPort> {
+    if let Value::Number(port) | Value::Text(port) = field.value() {
+        let (number, protocol) = port.split_once('/').unwrap_or((port, "tcp"));
+        let is_port = number.parse::<NonZeroU16>().is_ok() && ["tcp", "udp"].contains(&protocol);
+        let example = if is_port { format!("{number}/{protocol}") } else { "PORT/tcp".to_owned() };
+        field.report_with_hint("expected a mapping", format!("write {{port: {example}}}"));
+        return None;
+    }
     let mut keys = field.mapping()?;
     let port = keys.required("port", cni_port);
     let allow = keys.optional_or("allow", Vec::new(), decode_allowed_networks);
