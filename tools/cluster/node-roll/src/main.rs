@@ -36,6 +36,10 @@
 //! nothing, 1 that it is due; any other stops the roll before it starts. Without
 //! `--check`, every roll takes all selected hosts.
 //!
+//! A term of `--select` that matches no host is named; `plan` and `apply` refuse such an
+//! exclusion if a selected host resembles it. The roll stops with the error `other-target`
+//! before the turn of a machine that lacks the address of its entry.
+//!
 //! # Applications
 //!
 //! With `--drain` or a reboot, `plan`, `guard` and `apply` first print a finding for all
@@ -201,7 +205,7 @@ use std::time::Duration;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
-use platform::{Platform, Selector};
+use platform::{Platform, Risk, Selector};
 use ssh::CountOrPercent;
 
 use crate::cluster::{Cluster, Transport};
@@ -357,6 +361,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         platform.resolve_paths(path.parent().unwrap_or(path));
     }
     let entries: Vec<_> = platform.host_entries().collect();
+    for term in options.select.iter().flat_map(|selector| selector.unmatched_terms(&entries)) {
+        if term.risk >= Risk::SimilarHost && matches!(args.command, Command::Plan(_) | Command::Apply(_)) {
+            return Err(cli::Error::invalid("reading --select", term.message).hint(term.hint));
+        }
+        cli::warn_with_hint(term.message, term.hint);
+    }
     let sessions = Sessions::new(&options.connection, options.connection.commands_dir(&platform), &entries);
     execute(&args.command, options, &platform, &sessions, &Mutex::new(out)).or_else(Failure::into_answer)
 }

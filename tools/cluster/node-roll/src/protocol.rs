@@ -167,6 +167,11 @@ pub(crate) struct HostState {
     pub(crate) boot_id: String,
     pub(crate) is_shutting_down: bool,
     pub(crate) api_server_pid: Option<u32>,
+    #[serde(default)]
+    pub(crate) hostname: String,
+    /// The machine's addresses. Empty from an earlier release, and for another root directory.
+    #[serde(default)]
+    pub(crate) addresses: Vec<IpAddr>,
 }
 
 /// The result of a program.

@@ -1,5 +1,6 @@
 //! Requests about the host itself: its boot, its programs and its API server process.
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -30,7 +31,19 @@ pub(super) fn state(root: &Path) -> Result<HostState> {
         boot_id: boot_id.trim().to_owned(),
         is_shutting_down: system_state.is_ok_and(|output| output.stdout.starts_with(b"stopping")),
         api_server_pid: api_server_pid(root),
+        hostname: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
+        addresses: if root == Path::new("/") { addresses()? } else { Vec::new() },
     })
+}
+
+fn addresses() -> Result<Vec<IpAddr>> {
+    let interfaces = nix::ifaddrs::getifaddrs().unavailable("listing the addresses")?;
+    let addresses = interfaces.filter_map(|interface| {
+        let address = interface.address?;
+        let ipv4 = address.as_sockaddr_in().map(|address| IpAddr::V4(address.ip()));
+        ipv4.or_else(|| address.as_sockaddr_in6().map(|address| IpAddr::V6(address.ip())))
+    });
+    Ok(addresses.filter(|address| !address.is_loopback()).collect())
 }
 
 /// Returns the `PATH` with the directories of administrative programs, which `sudo` and sshd may leave out.

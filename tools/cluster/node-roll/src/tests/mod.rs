@@ -336,6 +336,15 @@ fn another_roll_waits_for_an_unfinished_one_unless_it_has_nothing_to_do() {
 }
 
 #[test]
+fn a_machine_that_is_not_that_of_its_entry_is_left_alone() {
+    let cluster = cluster(DEDICATED, "");
+    add_fault(&cluster, "w2", Fault::OtherMachine);
+    let run = roll(&cluster, "apply --select name=w2 --drain -- step");
+    assert_eq!([run.hosts("step", "run"), run.result], ["", "1 other-target"]);
+    assert_unharmed(&cluster, "");
+}
+
+#[test]
 fn a_corrected_step_runs_on_the_hosts_that_were_done_too() {
     let cluster = cluster(DEDICATED, "");
     add_fault(&cluster, "w2", Fault::StepFails);

@@ -35,6 +35,7 @@ pub(super) enum Fault {
     KubeletDown,
     StepFails,
     BudgetBlocks,
+    OtherMachine,
 }
 
 pub(super) struct Machine {
@@ -262,7 +263,18 @@ impl World {
             }
             Request::Host { .. } => {
                 let (boot_id, api_server_pid) = (machine.boots.to_string(), Some(machine.api_pid));
-                return Ok(json!(HostState { boot_id, is_shutting_down: false, api_server_pid }));
+                let (hostname, addresses) = if machine.faults.contains(&Fault::OtherMachine) {
+                    ("hypervisor".to_owned(), vec![[198, 51, 100, 7].into()])
+                } else {
+                    (name.to_owned(), machine.host.addresses().collect())
+                };
+                return Ok(json!(HostState {
+                    boot_id,
+                    is_shutting_down: false,
+                    api_server_pid,
+                    hostname,
+                    addresses
+                }));
             }
             Request::Run { args, .. } => return Ok(json!(self.run(name, args.last().unwrap()))),
             Request::Api { request, .. } => return self.answer_api(name, request),

@@ -11,7 +11,7 @@ mod site_check;
 
 use std::time::Duration;
 
-use maintenance::survey;
+use maintenance::{Refusal, survey};
 use platform::{Host, Role};
 
 use crate::cluster::{Cluster, View};
@@ -123,7 +123,28 @@ impl<'a> Turn<'a> {
         }
     }
 
+    /// Refuses a machine that has neither the address of its entry, nor its name behind that address. A host that does
+    /// not answer fails at its step.
+    fn check_machine(&self) -> Result {
+        let state = self.cluster.call::<HostState>(self.name, &Request::Host { timeout: Duration::ZERO });
+        let Ok(HostState { hostname, addresses, .. }) = state else { return Ok(()) };
+        let ssh = &self.host.ssh;
+        let is_by_address = ssh.host.is_none() && !ssh.by_name.unwrap_or(ssh.config.is_some());
+        if addresses.is_empty()
+            || self.host.addresses().any(|address| addresses.contains(&address))
+            || (is_by_address && hostname.to_lowercase().split('.').next() == Some(self.name))
+        {
+            return Ok(());
+        }
+        let reason =
+            format!("the login for {} leads to the machine {hostname}, which lacks its address", self.name);
+        Err(Refusal::new("other-target", reason)
+            .with_hint("correct the entry's ssh.host, ssh.port or ip")
+            .into())
+    }
+
     fn take_out(&self, view: &View) -> Result {
+        self.check_machine()?;
         self.record(|progress| progress.is_back = false)?;
         self.drain_in_balancers(view)?;
         if let Some(policy) = self.operation.drain.as_ref().filter(|_| self.progress().node.is_some()) {
