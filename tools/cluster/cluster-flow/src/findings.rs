@@ -88,15 +88,26 @@ impl Run {
         self.report.records(&[finding]);
     }
 
+    /// Prints that a check has no result. The run continues, and will end with status 1.
+    pub(crate) fn report_unchecked(&mut self, host: &str, check: &str, why: impl Display, fix: impl Display) {
+        let mut finding = self.finding(host, check, why, fix);
+        finding.status = Status::Unknown;
+        self.report_unresolved(&[finding]);
+    }
+
     /// Names a command, file or secret that the operator's machine lacks. The preflight continues.
     pub(crate) fn add_local_problem(&mut self, message: impl Display) {
         self.report.message(message);
         self.findings.add_local_status(2);
     }
 
-    /// Returns the value, or adds the error as a local problem.
+    /// Returns the value, or prints the error and its hint as a local problem.
     pub(crate) fn or_local_problem<T>(&mut self, result: Result<T, Error>) -> Option<T> {
-        result.map_err(|error| self.add_local_problem(error)).ok()
+        if let Err(error) = &result {
+            self.report.error(error);
+            self.findings.add_local_status(2);
+        }
+        result.ok()
     }
 
     /// Prints the warnings, and forbids the run for each failure.
@@ -134,6 +145,7 @@ impl Run {
     pub(crate) fn report_missing(&mut self) -> Outcome {
         let missing = std::mem::take(&mut self.findings.missing);
         self.report.records(&missing);
+        self.findings.is_unresolved |= missing.iter().any(|finding| finding.status == Status::Unknown);
         let failures = missing.iter().filter(|finding| finding.status == Status::Fail);
         let checks: BTreeSet<_> = failures.map(|finding| finding.check.as_str()).collect();
         if checks.is_empty() {

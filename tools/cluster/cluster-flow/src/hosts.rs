@@ -5,8 +5,9 @@ use std::rc::Rc;
 
 use cli::{Context, Error};
 use host_records::HostEntry;
-use platform::{Platform, Role, Selector};
+use platform::{Platform, Risk, Role, Selector};
 
+use crate::identity::Machine;
 use crate::login::HostState;
 use crate::run::Run;
 
@@ -42,9 +43,18 @@ impl Host {
         self.entry.roles == [Role::Worker.name()]
     }
 
+    /// Whether a roll works on this host, or needs it for the others.
+    pub(crate) fn takes_part(&self) -> bool {
+        self.is_selected || !self.is_only_worker()
+    }
+
     /// Whether the node had joined when the run started.
     pub(crate) fn has_joined(&self) -> bool {
         self.is_node() && self.state.as_ref().is_some_and(|state| state.has_joined)
+    }
+
+    pub(crate) fn machine(&self) -> Option<&Machine> {
+        self.state.as_ref()?.machine.as_ref()
     }
 
     /// Returns the CA certificate that the host trusted when the run started, in base64.
@@ -58,17 +68,24 @@ impl Host {
 pub(crate) struct Hosts(Vec<Rc<Host>>);
 
 impl Hosts {
-    pub(crate) fn from_document(platform: &Platform, expression: Option<&str>) -> cli::Result<Self> {
+    /// Warns of each term of the expression that matches no host, and refuses one above `max_risk`.
+    pub(crate) fn from_document(
+        platform: &Platform,
+        expression: Option<&str>,
+        max_risk: Risk,
+    ) -> cli::Result<Self> {
         let expression = expression.unwrap_or("name=*");
         let selector: Selector =
             expression.parse().map_err(|reason| Error::invalid("reading --select", reason))?;
-        let host = |entry| Rc::new(Host { is_selected: selector.matches(&entry), entry, state: None });
-        let hosts = Self(platform.host_entries().map(host).collect());
-        for label in selector.labels() {
-            if !hosts.iter().any(|host| host.entry.labels.contains_key(label)) {
-                cli::warn(format!("no host has a label {label}"));
+        let entries: Vec<_> = platform.host_entries().collect();
+        for term in selector.unmatched_terms(&entries) {
+            if term.risk > max_risk {
+                return Err(Error::invalid("reading --select", term.message).hint(term.hint));
             }
+            cli::warn_with_hint(term.message, term.hint);
         }
+        let host = |entry| Rc::new(Host { is_selected: selector.matches(&entry), entry, state: None });
+        let hosts = Self(entries.into_iter().map(host).collect());
         if hosts.selected().is_empty() {
             return Err(Error::invalid("", format!("no host matches --select {expression}")));
         }

@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 
 use cluster_records::SshError;
+use records::Status;
 use serde::Deserialize;
 
 use crate::hosts::{Host, Hosts};
+use crate::identity::Machine;
 use crate::lock::LockRequest;
+use crate::options::Options;
 use crate::remote::Remote;
 use crate::reply::{HostFinding, HostResult, Outline, Reply};
 use crate::run::{Outcome, Run};
@@ -28,6 +32,7 @@ pub(crate) struct HostState {
     /// The virtual addresses that the host holds.
     #[serde(default)]
     pub(crate) vips: Vec<IpAddr>,
+    pub(crate) machine: Option<Machine>,
 }
 
 impl HostState {
@@ -39,31 +44,68 @@ impl HostState {
 }
 
 impl Run {
-    /// Reads each host's state. A selected host without a login is a missing prerequisite, but a worker that is down
-    /// is only left out.
-    pub(crate) fn log_in(&mut self) -> Outcome {
-        let hosts = self.hosts();
+    /// Returns the hosts with their states, their results, and ssh-fan's output.
+    fn read_states(&mut self, hosts: &Hosts) -> Outcome<(Hosts, BTreeMap<String, HostResult>, Reply)> {
         let vips = self.platform().network.vips.iter().map(IpAddr::to_string);
         let command =
             Remote::host_script("state").arg("plan").args(vips).timeout("2m").fan_options(&["--retry", "1"]);
-        let reply = self.fan_out(&hosts, &command)?;
-        let results = reply.results()?;
-        if results.is_empty() && !hosts.is_empty() {
+        let reply = self.fan_out(hosts, &command)?;
+        let results: BTreeMap<_, _> =
+            reply.results()?.into_iter().map(|result| (result.host.clone(), result)).collect();
+        if results.len() < hosts.len() {
             self.report.messages(&reply.messages);
             return self
-                .stop_with(&Reply { status: if reply.status == 0 { 3 } else { reply.status }, ..reply });
+                .stop_with(&Reply { status: if reply.status < 2 { 3 } else { reply.status }, ..reply });
         }
-        let by_name: BTreeMap<_, _> = results.iter().map(|result| (result.host.as_str(), result)).collect();
+        let mut hosts = hosts.clone();
+        hosts.iter_mut().for_each(|host| host.state = results.get(host.name()).and_then(HostState::find));
+        Ok((hosts, results, reply))
+    }
+
+    /// Checks the machines of a flow that needs no other state. Returns the hosts that remain, with their states, and
+    /// a finding for each of the others. A host that cannot be reached remains: the flow's first command says why.
+    pub(crate) fn survey_machines(&mut self, hosts: &Hosts) -> Outcome<(Hosts, Vec<HostFinding>)> {
+        let (hosts, results, _) = self.read_states(hosts)?;
+        let mut findings = self.find_wrong_machines(&hosts);
+        for host in hosts.iter().filter(|host| host.state.is_none()) {
+            let result = &results[host.name()];
+            let is_refused = matches!(result.error, Some(SshError::HostKey | SshError::Auth));
+            if !is_refused
+                && (!is_down(result) || matches!(result.error, Some(SshError::Timeout | SshError::Output)))
+            {
+                let mut finding = self.login_finding(host, result);
+                finding.status = Status::Unknown;
+                finding.why = format!("its machine is not checked: {}", finding.why);
+                findings.push(finding);
+            }
+        }
+        Ok((hosts.without(&hosts.named(findings.iter().map(HostFinding::host))), findings))
+    }
+
+    /// Reads each host's state, and refuses the run if a machine is not that of its entry. A selected host without a
+    /// login is a missing prerequisite, but a worker that is down is only left out.
+    pub(crate) fn log_in(&mut self) -> Outcome {
+        let (hosts, by_name, reply) = self.read_states(&self.hosts())?;
+        let mut wrong = self.find_wrong_machines(&hosts);
+        let hosts = hosts.without(&hosts.named(wrong.iter().map(HostFinding::host)));
+        let unused = self.inventory.filter(|host| !host.takes_part());
+        for finding in wrong.extract_if(.., |finding| unused.names().any(|name| name == finding.host())) {
+            self.warn(
+                finding.host(),
+                &finding.check,
+                &finding.why,
+                finding.fix.as_deref().unwrap_or_default(),
+            );
+        }
+        self.refuse_machines(&wrong)?;
+        let mut states: BTreeMap<_, _> = hosts.iter().map(|host| (host.name(), host.state.clone())).collect();
         for host in self.inventory.iter_mut() {
-            host.state = by_name
-                .get(host.name())
-                .and_then(|result| HostState::find(result))
-                .filter(|state| state.uid == 0);
+            host.state = states.remove(host.name()).flatten().filter(|state| state.uid == 0);
         }
         self.has_logged_in = true;
         let (mut down, mut failed) = (Vec::new(), BTreeSet::new());
         for host in self.inventory.selected().filter(|host| host.state.is_none()).iter() {
-            let Some(result) = by_name.get(host.name()).copied() else { continue };
+            let Some(result) = by_name.get(host.name()) else { continue };
             failed.extend(result.error.and(Some(&result.host)));
             if host.is_only_worker() && is_down(result) {
                 down.push((result, 3));
@@ -78,6 +120,24 @@ impl Run {
         }
         self.leave_out(down);
         Ok(())
+    }
+
+    /// Refuses the run unless all machines among these hosts are those of their entries. Returns them with their states.
+    pub(crate) fn require_machines(&mut self, hosts: &Hosts) -> Outcome<Hosts> {
+        let (hosts, findings) = self.survey_machines(hosts)?;
+        self.refuse_machines(&findings)?;
+        Ok(hosts)
+    }
+
+    /// Returns the selected control planes for a flow that needs any one of them, without those on another machine.
+    pub(crate) fn usable_control_planes(&mut self) -> Outcome<Hosts> {
+        let (planes, findings) = self.survey_machines(&self.selected().control_planes())?;
+        if planes.is_empty() {
+            self.refuse_machines(&findings)?;
+        }
+        self.report_unresolved(&findings);
+        self.check_authorities(&planes)?;
+        Ok(planes)
     }
 
     /// Logs in, and takes the lock for an apply. The state is then read again, since another run may just have ended.
@@ -109,6 +169,12 @@ impl Run {
         Ok(())
     }
 
+    /// Whether each selected host has a login, or was left out.
+    pub(crate) fn has_logins(&self) -> bool {
+        let selected = self.inventory.selected();
+        selected.iter().all(|host| host.state.is_some() || self.left_out.contains_key(host.name()))
+    }
+
     /// Whether a host has something that this optional part has installed.
     pub(crate) fn has_remains_of(&self, part: &str) -> bool {
         let mut states = self.inventory.iter().filter_map(|host| host.state.as_ref());
@@ -117,21 +183,21 @@ impl Run {
 
     fn login_finding(&self, host: &Host, result: &HostResult) -> HostFinding {
         let uses_sudo = self.options.become_root || host.entry.ssh.sudo;
+        let login = login_command(host, &self.options);
+        let changed_key_fix = format!(
+            "check that `{login}` leads to this host; if it was reinstalled, remove its old key with `ssh-keygen -R`"
+        );
+        let new_key_fix = format!(
+            "check that `{login}` leads to this host, not to its hypervisor or jump host; then accept its key there, \
+             or with --accept-new"
+        );
         let (check, why, fix) = match result.error {
             Some(SshError::HostKey)
                 if result.reason.as_deref().is_some_and(ssh::classify::is_changed_key) =>
             {
-                (
-                    "host-key",
-                    "the host's key has changed",
-                    "if the host was reinstalled, remove its old key with `ssh-keygen -R`",
-                )
+                ("host-key", "the host's key has changed", changed_key_fix.as_str())
             }
-            Some(SshError::HostKey) => (
-                "host-key",
-                "the host's key is not known",
-                "add it to known_hosts, or trust it now with --accept-new",
-            ),
+            Some(SshError::HostKey) => ("host-key", "the host's key is not known", new_key_fix.as_str()),
             Some(SshError::Auth) => (
                 "login",
                 "the host refuses the login",
@@ -165,6 +231,13 @@ impl Run {
         }
         finding
     }
+}
+
+/// Returns the command line by which a person reaches the machine that the flow reaches.
+pub(crate) fn login_command(host: &Host, options: &Options) -> String {
+    let args = ssh::client::destination_args(&host.entry, options.ssh_config.as_deref().map(Path::new));
+    let words = args.iter().filter(|arg| *arg != "--").map(|arg| quoting::shell_word(&arg.to_string_lossy()));
+    format!("ssh {}", words.collect::<Vec<_>>().join(" "))
 }
 
 fn is_down(result: &HostResult) -> bool {

@@ -29,6 +29,30 @@
 //! change, and waits ten seconds. Under nohup(1) a run survives a hangup. Installing
 //! packages has no time limit; timeout(1) sets one for the whole run.
 //!
+//! # Machines
+//!
+//! Before a flow takes the lock or copies anything, it checks that each machine which
+//! answers is that of its entry. The finding `identity` names a machine that
+//!
+//! - has neither the entry's `ip` nor its `ip6`. Its hostname is enough if the login goes
+//!   to that address, as to a cloud's public one;
+//! - is also that of another entry;
+//! - has the name of another entry, and has joined or has swapped names with it.
+//!
+//! A new or replaced machine may have any other name. The finding `membership` names a
+//! control plane whose cluster has another name, and a host with another CA than the first
+//! control plane. cluster-restore and cluster-bundle do not compare CAs.
+//!
+//! The run is then refused with status 1, unless the machine is a worker outside `--select`.
+//! Backups, bundles and kubeconfigs continue with the other hosts, and end with status 1;
+//! control planes with different CAs refuse a backup or kubeconfig until `--select` chooses.
+//!
+//! # Selecting
+//!
+//! Each term of `--select` that matches no host is named. A flow that changes hosts refuses
+//! such an exclusion with status 2 if a selected host resembles it, as `w2` does `name!=W2`.
+//! cluster-reset and cluster-restore refuse every exclusion without a host, except of a role.
+//!
 //! # The lock
 //!
 //! An apply of cluster-up, cluster-reboot, cluster-renew, cluster-reset or cluster-restore
@@ -59,6 +83,7 @@ mod document;
 mod findings;
 mod flows;
 mod hosts;
+mod identity;
 mod local;
 mod lock;
 mod login;

@@ -107,6 +107,8 @@ pub(crate) struct HostResult {
     pub(crate) stdout: Option<String>,
     pub(crate) stderr: Option<String>,
     pub(crate) reason: Option<String>,
+    #[serde(default, rename = "truncated")]
+    is_truncated: bool,
 }
 
 impl HostResult {
@@ -117,7 +119,9 @@ impl HostResult {
 
     /// Returns the command's standard output, or a message that says why it failed.
     pub(crate) fn into_output(self) -> Result<String, String> {
-        if self.error.is_none() {
+        if self.error.is_none() && self.is_truncated {
+            return Err(format!("{}: the command's output is cut off", self.host));
+        } else if self.error.is_none() {
             return Ok(self.stdout.unwrap_or_default());
         }
         let messages = self.stderr.clone().filter(|text| !text.trim().is_empty());
@@ -129,7 +133,11 @@ impl HostResult {
     }
 
     pub(crate) fn failure_reason(&self) -> String {
-        let last_message = self.stderr.as_deref().and_then(|messages| messages.lines().next_back());
+        let last_message = self
+            .stderr
+            .iter()
+            .flat_map(|messages| messages.lines())
+            .rfind(|line| !line.starts_with("hint: "));
         match (self.reason.as_deref().or(last_message), self.rc) {
             (Some(reason), _) => reason.to_owned(),
             (None, Some(status)) => format!("a step ended with status {status}"),

@@ -3,7 +3,7 @@
 use cluster_records::RollStatus;
 use records::{Severity, Status};
 
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
 use crate::local::words;
 use crate::options::flag;
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote, SHARED_DIR};
@@ -47,10 +47,7 @@ impl Run {
     /// Provides what a roll of these hosts needs, and returns node-roll's command line.
     fn prepare_roll(&mut self, subcommand: &str, hosts: &Hosts, roll: &Roll) -> Outcome<Vec<String>> {
         self.require_programs(&["node-roll"])?;
-        self.provide_commands(
-            &self.hosts().filter(|host| host.is_selected || !host.is_only_worker()),
-            &["node-roll"],
-        )?;
+        self.provide_commands(&self.hosts().filter(Host::takes_part), &["node-roll"])?;
         if let Some(step) = &roll.step {
             self.provide_programs(hosts, step)?;
             // An unfinished roll first finishes its node, even if that is not among these hosts.
@@ -121,7 +118,13 @@ impl Run {
         let line =
             self.prepare_roll("status", &self.selected(), &Roll { name: name.into(), ..Roll::default() })?;
         let reply = self.local_silently(&line, None)?;
-        Ok(reply.records("roll")?.pop().filter(|_| reply.status == 1))
+        let status = reply.records("roll")?.pop().filter(|_| reply.status == 1);
+        if reply.status != 0 && status.is_none() {
+            self.report.messages(&reply.messages);
+            let why = "not checked whether a roll is unfinished, with a node out of service";
+            self.report_unchecked(&self.cluster(), "roll", why, "see `node-roll status`");
+        }
+        Ok(status)
     }
 
     /// Forbids an apply if the cluster could not do without each of these hosts. A plan is still shown.

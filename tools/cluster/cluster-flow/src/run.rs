@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cli::Error;
-use platform::Platform;
+use platform::{Platform, Risk};
 
 use crate::document::Document;
 use crate::findings::Findings;
@@ -79,7 +79,12 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn start(flow: &str, mut options: Options, system: Rc<dyn System>) -> cli::Result<Self> {
+    pub(crate) fn start(
+        flow: &str,
+        mut options: Options,
+        max_risk: Risk,
+        system: Rc<dyn System>,
+    ) -> cli::Result<Self> {
         let document = Document::read(&options.file)?;
         let platform = &document.platform;
         options.commands = options.commands.or_else(|| platform.defaults.commands.clone());
@@ -89,7 +94,7 @@ impl Run {
             report: Report::new(flow, &options, Rc::clone(&system)),
             findings: Findings::default(),
             host_dirs: HostDirs::new(work.id()),
-            inventory: Hosts::from_document(platform, options.select.as_deref())?,
+            inventory: Hosts::from_document(platform, options.select.as_deref(), max_risk)?,
             left_out: BTreeMap::new(),
             has_logged_in: false,
             has_lock: false,

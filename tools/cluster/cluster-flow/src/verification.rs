@@ -1,5 +1,7 @@
 //! Checks the cluster with cluster-verify.
 
+use records::Status;
+
 use crate::hosts::Hosts;
 use crate::part::Part;
 use crate::remote::{ADMIN_CONF, Arg, Negative, Remote, RemoteCall, abridge};
@@ -67,7 +69,7 @@ impl Run {
             let names: Vec<_> = unchecked.iter().map(|finding| finding.target.as_str()).collect();
             self.report.message(format!("traffic is not checked from {}: {reason}", abridge(&names)));
         }
-        if reply.status == 0 {
+        if reply.status == 0 && findings.iter().all(|finding| finding.status != Status::Unknown) {
             return Ok(true);
         }
         findings.retain(|finding| finding.is_failing());

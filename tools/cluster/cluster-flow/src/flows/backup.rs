@@ -68,8 +68,9 @@ impl Part<Args> for Backup {
         run.save_file(None, "localhost", args.out.as_ref(), None)
     }
 
-    fn apply(&self, run: &mut Run, args: &mut Args, hosts: &Hosts, directory: PathBuf) -> Outcome {
-        let mut backup = save_on_any(run, hosts)?;
+    fn apply(&self, run: &mut Run, args: &mut Args, _: &Hosts, directory: PathBuf) -> Outcome {
+        let hosts = run.usable_control_planes()?;
+        let mut backup = save_on_any(run, &hosts)?;
         let (host, remote_path) = (hosts.named([backup.host()]), Arg::literal(&backup.path));
         run.on_exit = Some((host.clone(), Remote::system("rm").args(["-f", "--"]).arg(remote_path.clone())));
 

@@ -56,11 +56,15 @@ impl Part<Args> for Collect {
     }
 
     fn apply(&self, run: &mut Run, args: &mut Args, hosts: &Hosts, name: String) -> Outcome {
+        let (hosts, mut findings) = run.survey_machines(hosts)?;
+        if hosts.is_empty() {
+            run.refuse_machines(&findings)?;
+        }
         let document = redacted_document(run)?;
         run.work.write(&format!("bundle/{name}/platform.json"), document)?;
         let (collected, failed): (Vec<_>, Vec<_>) =
-            collect(run, args, hosts)?.into_iter().partition(|result| result.error.is_none());
-        let findings: Vec<_> = failed.iter().map(|result| absence(run, result)).collect();
+            collect(run, args, &hosts)?.into_iter().partition(|result| result.error.is_none());
+        findings.extend(failed.iter().map(|result| absence(run, result)));
         run.report_unresolved(&findings);
         if collected.is_empty() {
             return run.refuse(3, "no host is reachable");
@@ -116,7 +120,11 @@ fn collect(run: &mut Run, args: &Args, hosts: &Hosts) -> Outcome<Vec<HostResult>
         .fan_options(&["--quiet", "--output-dir", &run.work.path("archives")]);
     let reply = run.fan_out(hosts, &command)?;
     run.report.messages(&reply.messages);
-    if reply.status == 2 { Err(Stop::Status(2)) } else { Ok(reply.results()?) }
+    match reply.results()? {
+        _ if reply.status == 2 => Err(Stop::Status(2)),
+        results if results.len() < hosts.len() => run.refuse(3, "ssh-fan has not reported on every host"),
+        results => Ok(results),
+    }
 }
 
 fn absence(run: &Run, result: &HostResult) -> HostFinding {
@@ -143,6 +151,15 @@ fn unpack(run: &mut Run, bundle: &str, host: &str) -> Outcome {
     let names: Vec<_> = incomplete.lines().filter_map(|line| line.split(':').next()).collect();
     if !names.is_empty() {
         run.report.message(format!("{host}: not collected: {}", names.join(" ")));
+    }
+    // The other failures are diagnostics themselves. This status is that of timeout(1).
+    for (name, _) in incomplete.lines().filter_map(|line| line.split_once(": status 124:")) {
+        run.report_unchecked(
+            host,
+            "collected",
+            format!("{name} is cut off by the time limit"),
+            "run it on the host",
+        );
     }
     Ok(())
 }

@@ -101,8 +101,8 @@ impl Part<Args> for Issue {
         run.selected().control_planes()
     }
 
-    fn preflight(&self, run: &mut Run, _: &mut Args, hosts: &Hosts) -> Outcome<Hosts> {
-        for (_, host) in hosts.one_by_one() {
+    fn preflight(&self, run: &mut Run, _: &mut Args, _: &Hosts) -> Outcome<Hosts> {
+        for (_, host) in run.usable_control_planes()?.one_by_one() {
             match run.result_of(&host, &Remote::kubectl(&["get", "--raw", "/readyz"]))?.into_output() {
                 Ok(_) => return Ok(host),
                 Err(message) => run.report.message(message),

@@ -12,6 +12,7 @@ mod up;
 use std::rc::Rc;
 
 use clap::ValueEnum;
+use platform::Risk;
 
 use crate::options::Options;
 use crate::run::{Outcome, Run};
@@ -45,6 +46,16 @@ impl FlowName {
         }
     }
 
+    /// Returns the highest risk with which the flow accepts a term of `--select` that matches no host.
+    fn max_risk(self) -> Risk {
+        match self {
+            Self::ClusterBackup | Self::ClusterBundle | Self::ClusterKubeconfig => Risk::Misspelling,
+            Self::ClusterReboot | Self::ClusterRenew | Self::ClusterUp => Risk::Exclusion,
+            // These delete data.
+            Self::ClusterReset | Self::ClusterRestore => Risk::None,
+        }
+    }
+
     fn start<A: clap::Args>(
         self,
         flow: fn(&mut Run, A) -> Outcome,
@@ -53,7 +64,7 @@ impl FlowName {
     ) -> cli::Result<u8> {
         let name = self.to_possible_value().unwrap_or_default().get_name().to_owned();
         let (options, args) = Options::parse(&name, words)?;
-        let mut run = Run::start(&name, options, system)?;
+        let mut run = Run::start(&name, options, self.max_risk(), system)?;
         let outcome = flow(&mut run, args);
         Ok(run.finish(&outcome))
     }

@@ -1,6 +1,6 @@
 //! cluster-reboot: updates and reboots one host after the other.
 
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
 use crate::options::{DrainArgs, usage_error};
 use crate::part::Part;
 use crate::remote::{Arg, HostFile, Remote};
@@ -27,7 +27,17 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     run.give_notice("reboot every host of")?;
     run.roll_options.extend(args.drain.to_words());
     // node-roll itself can wait for a host that an interrupted run is rebooting; copying the commands cannot.
-    if run.options.commands.is_some() { run.lock() } else { run.log_in_and_lock() }?;
+    let hosts = if run.options.commands.is_some() {
+        let hosts = run.require_machines(&run.hosts().filter(Host::takes_part))?;
+        run.lock()?;
+        hosts
+    } else {
+        run.log_in_and_lock()?;
+        run.hosts().filter(Host::takes_part)
+    };
+    if !hosts.control_planes().joined().is_empty() {
+        run.check_authorities(&hosts)?;
+    }
     run.run_parts(&mut args, &[&Reboot, &Traffic])
 }
 

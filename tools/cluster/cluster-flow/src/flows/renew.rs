@@ -2,7 +2,7 @@
 
 use records::{Severity, Status};
 
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
 use crate::part::{Part, Parts};
 use crate::remote::{Arg, Remote};
 use crate::reply::{Outline, Reply};
@@ -37,6 +37,7 @@ pub(super) fn run(run: &mut Run, Args { within }: Args) -> Outcome {
     if !run.is_running() {
         return run.refuse(1, "no control plane has joined a cluster");
     }
+    run.check_authorities(&run.hosts().filter(Host::takes_part))?;
     let expired = run.query(&run.selected().joined(), &repair_command(Verb::Plan))?;
     run.run_parts(&mut Renewal { within, expired }, PARTS)
 }

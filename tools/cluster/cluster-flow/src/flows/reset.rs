@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
 use crate::options::{flag, usage_error};
 use crate::part::{ListedPart, Part, Parts};
 use crate::remote::{ADMIN_CONF, Arg, Negative, Remote};
@@ -41,6 +41,7 @@ struct Identity {
 pub(super) fn run(run: &mut Run, Args { destroy, force }: Args) -> Outcome {
     match (destroy, run.options.select.clone()) {
         (Some(name), None) if name == run.cluster() => {
+            run.require_machines(&run.hosts())?;
             run.lock()?;
             identify(run, &run.hosts())?;
             run.run_parts(&mut (), DESTRUCTION)
@@ -63,6 +64,7 @@ fn remove_nodes(run: &mut Run, expression: &str, force: bool) -> Outcome {
     if staying.is_empty() {
         return run.refuse(2, format!("no control plane would remain; {hint}"));
     }
+    run.require_machines(&run.hosts().filter(Host::takes_part))?;
     run.lock()?;
     let first_member = identify(run, &run.hosts().named(leaving.names().chain(staying.names())))?;
     let operator = staying.named(first_member.as_deref());

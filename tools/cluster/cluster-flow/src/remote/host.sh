@@ -8,8 +8,20 @@ STATE=/var/lib/bareplane
 # The age after which the directory of a run without the lock counts as abandoned.
 MAX_AGE_MINUTES=360
 
+# machine: prints the facts by which a flow recognises this machine. kube-ipvs0 has the addresses of all Services.
+machine() {
+  local interface address addresses="" instance cluster
+  while read -r _ interface _ address _; do
+    [[ $interface == kube-ipvs0 || $address =~ ^(127\.|::1/|fe80:) ]] || addresses+=,\"${address%/*}\"
+  done < <(PATH=$PATH:/usr/sbin:/sbin && { ip -o address || hostname -I | xargs -rn1 echo - - -; } 2>/dev/null)
+  instance="$(cat /proc/sys/kernel/random/boot_id 2>/dev/null || true) $(stat -c %d:%i /etc)"
+  cluster=$(sed -n 's/^current-context: kubernetes-admin@//p' /etc/kubernetes/admin.conf 2>/dev/null || true)
+  printf '{"hostname":"%s","addresses":[%s],"instance":"%s","cluster":"%s"}' \
+    "${HOSTNAME//[^[:alnum:]._-]/}" "${addresses#,}" "$instance" "${cluster//[^[:alnum:]._-]/}"
+}
+
 # state plan [VIP…]: prints whether this host has joined, the CA that it trusts, the optional parts that were applied to
-# it, and the virtual addresses that it holds.
+# it, the virtual addresses that it holds, and its machine.
 state() {
   local joined=false roll=false journal=$STATE/node-roll/journal.json ca="" name sections="" vip vips=""
   [ ! -e /etc/kubernetes/kubelet.conf ] || [ -e $STATE/kubeadm/init ] || [ -e $STATE/kubeadm/join ] || joined=true
@@ -23,8 +35,8 @@ state() {
     case ${name##*/} in image-updates) sections+=" updates" ;; bareplane-logs) sections+=" logging" ;; *) sections+=" addons" ;; esac
   done
   for vip in "${@:2}"; do [ -z "$(ip -o address show to "$vip" 2>/dev/null)" ] || vips+=,\"$vip\"; done
-  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s]}\n' \
-    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}"
+  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s],"machine":%s}\n' \
+    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}" "$(machine)"
 }
 
 # is_in_use ID: whether a process names the run's directory. A step continues when its run is interrupted.

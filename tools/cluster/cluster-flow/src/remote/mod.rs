@@ -19,6 +19,8 @@ use crate::run::{Outcome, Run, Stop};
 pub(crate) struct RemoteCall {
     pub(crate) started: Started,
     command: Remote,
+    /// The hosts whose results are due.
+    hosts: Hosts,
 }
 
 impl Run {
@@ -43,14 +45,15 @@ impl Run {
     /// Starts a command that prints records, so that another can run meanwhile.
     pub(crate) fn start_on(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<RemoteCall> {
         let command = command.clone().fan_options(&["--records"]);
-        Ok(RemoteCall { started: self.start_fan_out(hosts, &command)?, command })
+        let started = self.start_fan_out(hosts, &command)?;
+        Ok(RemoteCall { started, command, hosts: self.available(hosts) })
     }
 
     /// The second half of [`Self::try_on`].
     pub(crate) fn finish_on(&mut self, call: RemoteCall, negative: Negative) -> Outcome<Reply> {
         let reply = call.started.wait()?;
         self.print_messages(&reply.messages, &*call.command.is_expected);
-        Ok(self.evaluate_results(negative, &reply))
+        Ok(self.evaluate_results(negative, &call.hosts, &reply))
     }
 
     /// The second half of [`Self::query`].
@@ -81,9 +84,10 @@ impl Run {
     /// Copies local files to the hosts. A `target` that ends with a slash is a directory.
     pub(crate) fn copy(&mut self, hosts: &Hosts, sources: &[String], target: &str) -> Outcome {
         let args = [&words(&["--host-timeout", "2h"])[..], sources, &[target.to_owned()]].concat();
-        let reply = self.ssh_fan(&self.available(hosts), "copy", &args)?.wait()?;
+        let hosts = self.available(hosts);
+        let reply = self.ssh_fan(&hosts, "copy", &args)?.wait()?;
         self.print_messages(&reply.messages, &|_| false);
-        let reply = self.evaluate_results(Negative::Failure, &reply);
+        let reply = self.evaluate_results(Negative::Failure, &hosts, &reply);
         self.pass_on(&reply)
     }
 

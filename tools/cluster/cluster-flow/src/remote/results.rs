@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::hosts::{Failure, Host};
+use crate::hosts::{Failure, Host, Hosts};
 use crate::reply::{HostResult, Outline, Reply};
 use crate::run::Run;
 
@@ -24,11 +24,15 @@ pub(crate) enum Negative {
 impl Run {
     /// Returns the hosts' records with the results of those that failed without one, and the status with which the
     /// run must end; 0 if it continues.
-    pub(super) fn evaluate_results(&mut self, negative: Negative, reply: &Reply) -> Reply {
+    pub(super) fn evaluate_results(&mut self, negative: Negative, hosts: &Hosts, reply: &Reply) -> Reply {
+        let mut silent = hosts.name_set();
         let (mut text, mut failed, mut failed_steps) = (String::new(), Vec::new(), BTreeSet::new());
         for line in reply.text.lines() {
             let outline = Outline::parse(line);
             let result = (outline.record == "ssh-result").then(|| serde_json::from_str::<HostResult>(line));
+            if let Some(Ok(result)) = &result {
+                silent.remove(result.host.as_str());
+            }
             match result {
                 Some(Ok(result)) if result.error.is_none() => {}
                 Some(Ok(result)) => {
@@ -54,6 +58,10 @@ impl Run {
             });
             status = self.evaluate_failures(&failed);
             self.findings.is_unresolved |= status == 0 && negative != Negative::Answer;
+        }
+        if status == 0 && !silent.is_empty() {
+            self.report.message(format!("ssh-fan has not reported on {}", abridge(&Vec::from_iter(silent))));
+            status = 3;
         }
         Reply { text, messages: String::new(), status }
     }

@@ -17,7 +17,7 @@ impl Lab {
         self.respond_with(start, Response::records(status, records))
     }
 
-    fn respond_with(self, start: &str, response: Response) -> Self {
+    pub(super) fn respond_with(self, start: &str, response: Response) -> Self {
         self.site.borrow_mut().responses.push((start.into(), response));
         self
     }
@@ -27,17 +27,17 @@ impl Lab {
         self
     }
 
-    fn with_new_disk(self, host: &str) -> Self {
+    pub(super) fn with_new_disk(self, host: &str) -> Self {
         self.site.borrow_mut().cluster.hosts.remove(host);
         self
     }
 
-    fn up(&self, options: &str) -> String {
+    pub(super) fn up(&self, options: &str) -> String {
         self.run(DOCUMENT, &format!("cluster-up {options}")).summary()
     }
 
     /// Returns the host of each command that has this text.
-    fn ran(&self, text: &str) -> String {
+    pub(super) fn ran(&self, text: &str) -> String {
         let site = self.site.borrow();
         site.log
             .iter()

@@ -181,11 +181,15 @@ impl Cluster {
                 *host.files.entry(format!("{dir}/backup")).or_default() += call.stdin;
                 Response::default()
             }
+            ["vip-status", ..] => Response::records(
+                1,
+                &[json!({"record": "vip", "vip": "192.0.2.100", "local": false, "holders": []})],
+            ),
             ["rm", .., path] => host.files.remove(*path).map(|_| Response::default()).unwrap_or_default(),
             [
-                "kubeadm-join" | "kubeadm-upgrade" | "sources" | "vip-status" | "cluster-verify"
-                | "cert-expiry" | "spread-dns" | "manifest" | "addon" | "kubectl" | "systemctl"
-                | "node-replace" | "reset" | "pod-security" | "firewall" | "confirm" | "rollback",
+                "kubeadm-join" | "kubeadm-upgrade" | "sources" | "cluster-verify" | "cert-expiry"
+                | "spread-dns" | "manifest" | "addon" | "kubectl" | "systemctl" | "node-replace" | "reset"
+                | "pod-security" | "firewall" | "confirm" | "rollback",
                 ..,
             ]
             | ["sh", "-c", _]

@@ -2,6 +2,7 @@
 
 mod decisions;
 mod hosts;
+mod identity;
 mod keys;
 mod operations;
 mod site;
@@ -93,6 +94,18 @@ impl Lab {
         self.dir.path().join(name).display().to_string()
     }
 
+    fn operator(&self, before_step: impl Fn(usize) -> Option<u8> + 'static) -> Rc<Operator> {
+        Rc::new(Operator {
+            lab: self.clone(),
+            before_step: Box::new(before_step),
+            step_count: Cell::new(0),
+            signal: Cell::new(None),
+            has_lock: Cell::new(false),
+            now: Cell::new(Instant::now()),
+            output: RefCell::default(),
+        })
+    }
+
     /// Runs a command line, in which `FILE` is an existing file.
     fn run(&self, document: &str, line: &str) -> Finished {
         self.run_disturbed(document, line, |_| None)
@@ -111,17 +124,9 @@ impl Lab {
             line.split_whitespace().map(|word| word.replace("FILE", &self.path("file"))).collect();
         let flow = FlowName::from_str(&words[0], false).unwrap();
         words[0] = format!("--platform={}", self.path("site.yaml"));
-        let operator = Rc::new(Operator {
-            lab: self.clone(),
-            before_step: Box::new(before_step),
-            step_count: Cell::new(0),
-            signal: Cell::new(None),
-            has_lock: Cell::new(false),
-            now: Cell::new(Instant::now()),
-            output: RefCell::default(),
-        });
+        let operator = self.operator(before_step);
         let status = flow.run(&words, operator.clone()).unwrap_or_else(|error| {
-            operator.print(Stream::Stderr, &error.to_string());
+            operator.print(Stream::Stderr, &format!("{error}\n{}", error.hint_text().unwrap_or_default()));
             error.status()
         });
         self.site.borrow_mut().is_locked &= !operator.has_lock.get();

@@ -26,6 +26,10 @@ pub(super) struct Site {
     pub(super) journal: Option<Journal>,
     pub(super) is_locked: bool,
     pub(super) down: BTreeSet<String>,
+    /// The machines that answer in place of those of the entries.
+    pub(super) machines: BTreeMap<String, Value>,
+    /// A host on which ssh-fan does not report, for command lines with this text.
+    pub(super) unreported: Option<(&'static str, &'static str)>,
     /// Responses that replace the simulation, for lines of the log that start with a text.
     pub(super) responses: Vec<(String, Response)>,
     /// A line `HOST: COMMAND` for each command; the operator's machine is `local`.
@@ -94,6 +98,9 @@ impl Site {
         let (mut records, mut status, mut disrupted) = (Vec::new(), 0, Vec::new());
         for line in read(option(words, "--hosts").unwrap()).lines() {
             let host = line.split("\"name\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
+            if self.unreported.is_some_and(|(name, text)| name == host && words.join(" ").contains(text)) {
+                continue;
+            }
             if self.down.contains(host) {
                 records.push(json!({"record": "ssh-result", "host": host, "error": "unreachable"}));
                 status = 1;
@@ -104,7 +111,7 @@ impl Site {
             };
             let response = match words[1] {
                 "copy" => self.copy(host, &after(|word| word == "--host-timeout")[1..]),
-                "script" => self.host_script(host, after(|word| word.contains("/script-"))),
+                "script" => self.host_script(host, line, after(|word| word.contains("/script-"))),
                 _ => self.command(host, after(|word| word == "--"), &stdin),
             };
             disrupted.extend(response.is_disruptive.then(|| host.to_owned()));
@@ -155,7 +162,9 @@ impl Site {
         Response::default()
     }
 
-    fn host_script(&mut self, name: &str, words: &[&str]) -> Response {
+    fn host_script(&mut self, name: &str, entry: &str, words: &[&str]) -> Response {
+        let address = serde_json::from_str::<Value>(entry).unwrap()["ip"].take();
+        let own_machine = json!({"hostname": name, "addresses": [address], "instance": name, "cluster": ""});
         let host = self.cluster.host(name);
         let own = format!("/bareplane/run-{}/", words[1]);
         if ["create", "link", "find_step"].contains(&words[0]) {
@@ -166,7 +175,8 @@ impl Site {
         }
         let record = match words {
             ["state", ..] => json!({"record": "node-state", "joined": host.kubelet.is_some(), "uid": 0,
-                "ca": host.files.get(CA).map_or("", String::as_str), "roll": self.journal.is_some()}),
+                "ca": host.files.get(CA).map_or("", String::as_str), "roll": self.journal.is_some(),
+                "machine": self.machines.get(name).unwrap_or(&own_machine)}),
             ["find_step", ..] => json!({"record": "node-step", "is_beside": true, "is_current": true}),
             ["link", _, dir, commands @ ..] => {
                 let names = commands.iter().filter_map(|word| word.split('=').next());

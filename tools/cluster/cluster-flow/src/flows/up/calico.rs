@@ -158,7 +158,18 @@ pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
         return Ok(());
     };
     let list = Remote::kubectl(&["get", "ippools.crd.projectcalico.org", "-o", "json"]);
-    let Some(pools) = run.try_output(&run.seed(), &list)? else { return Ok(()) };
+    let pools = match run.result_of(&run.seed(), &list)?.into_output() {
+        Ok(pools) => pools,
+        // The cluster has no Calico. An apply asks again after its preflight, since a part may bring the API back.
+        Err(reason) if reason.contains("have a resource type") || !(run.is_plan() || run.is_applying) => {
+            return Ok(());
+        }
+        Err(reason) => {
+            let why = format!("Calico's pools are not compared with the manifest: {reason}");
+            run.report_unchecked(&run.cluster(), "calico-pools", why, "run this again when the API answers");
+            return if run.is_plan() { Ok(()) } else { run.refuse(1, "Calico stays as it is") };
+        }
+    };
     let reply = run.local(&[
         "calico-cidr",
         "check",

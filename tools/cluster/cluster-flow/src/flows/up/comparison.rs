@@ -16,17 +16,11 @@ pub(super) struct Comparison {
 impl Comparison {
     /// Adds the differences to the run's findings. Returns `None` if a login is missing, or no part needs them.
     pub(super) fn make(run: &mut Run, up: &mut Up) -> Outcome<Option<Self>> {
-        let has_logins = run
-            .inventory
-            .selected()
-            .iter()
-            .all(|host| host.state.is_some() || run.left_out.contains_key(host.name()));
-        if !has_logins || run.seed().is_empty() || up.selection.has_only(&[&Verify]) {
+        if !run.has_logins() || run.seed().is_empty() || up.selection.has_only(&[&Verify]) {
             return Ok(None);
         }
         let versions = run.query(&run.selected().nodes(), &Remote::node_step("version", Verb::Plan))?;
         run.findings.differences.extend(versions.findings()?);
-        compare_authorities(run);
         compare_joining_versions(run);
         if !run.hosts().joined().is_empty() && !up.selection.has_only(&[&Repositories, &Packages]) {
             compare_settings(run, up, &run.selected().joined())?;
@@ -55,24 +49,6 @@ pub(super) fn compare_settings(run: &mut Run, up: &Up, nodes: &Hosts) -> Outcome
     Ok(())
 }
 
-/// Nodes that have joined, and balancers that have a CA, must trust the seed's.
-fn compare_authorities(run: &mut Run) {
-    let (seeds, hosts) = (run.seed(), run.hosts());
-    let Some(seed) = seeds.iter().next() else { return };
-    let want = seed.ca().and_then(ca_hash);
-    for host in hosts.named(hosts.joined().names().chain(hosts.balancers().names())).iter() {
-        let current = host.ca().filter(|ca| Some(*ca) != seed.ca()).and_then(ca_hash);
-        if current.is_some() && current != want {
-            let why = format!("this host belongs to another cluster than {}", seed.name());
-            let fix = "correct the document; if that cluster is gone, wipe the host with cluster-reset(1)";
-            run.findings.forbid(
-                run.finding(host.name(), "membership", why, fix)
-                    .with_values(current.as_deref(), want.as_deref()),
-            );
-        }
-    }
-}
-
 /// A node may not join with a newer minor version than a running control plane has.
 fn compare_joining_versions(run: &mut Run) {
     let planes = run.hosts().joined().control_planes();
@@ -86,13 +62,4 @@ fn compare_joining_versions(run: &mut Run) {
         let finding = run.finding(host.name(), "kubernetes-version", why, fix);
         run.findings.forbid(finding.with_values(Some(oldest), Some(&host.entry.kubernetes)));
     }
-}
-
-/// Returns the hash by which kubeadm knows a CA, or else that of the file; `None` for an empty one.
-fn ca_hash(base64: &str) -> Option<String> {
-    let pem = data_encoding::BASE64.decode(base64.as_bytes()).unwrap_or_else(|_| base64.into());
-    let certificates = x509::parse_certificates(&pem).unwrap_or_default();
-    let pins: Vec<_> = certificates.iter().map(x509::Certificate::public_key_pin).collect();
-    let hash = if pins.is_empty() { files::sha256_hex(&pem) } else { pins.join(",") };
-    (!pem.trim_ascii().is_empty()).then_some(hash)
 }

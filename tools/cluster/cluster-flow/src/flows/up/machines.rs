@@ -62,7 +62,8 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
         .collect();
     for host in new_nodes.iter() {
         let Some(facts) = machines.get(host.name()) else {
-            run.report.message(format!("{}: its hardware and networks are not checked", host.name()));
+            let fix = "run this again";
+            run.report_unchecked(host.name(), "machine", "its hardware and networks are not checked", fix);
             continue;
         };
         check_processor(run, host, facts);
@@ -146,7 +147,12 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
     }
     let file = run.work.write("routes.json", Value::from(routes).to_string())?;
     let command = ["net-plan", "check", "--routes", &file, &run.work.verbatim_copy()];
-    let findings = run.local_silently(&command, None)?.findings()?;
+    let reply = run.local_silently(&command, None)?;
+    if reply.status > 1 {
+        run.report.messages(&reply.messages);
+        run.report_unchecked(host.name(), "route", "its routes are not checked", "see `ip route` on it");
+    }
+    let findings = reply.findings()?;
     for finding in findings.iter().filter(|finding| finding.check == "route") {
         let fix =
             format!("choose another {} before the cluster exists; it cannot change later", finding.target);

@@ -105,6 +105,12 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     up.has_local_commands = prerequisites::check_local_commands(run, &up, &parts);
     run.announce_preflight("preflight", &parts);
     if run.findings.has_local_failure() { run.log_in() } else { up.survey(run, &parts) }?;
+    if args.part.is_some() {
+        for name in up.selection.idle_parts(run) {
+            run.report
+                .message(format!("the part {name} has nothing to do: the document does not ask for it"));
+        }
+    }
     // The order depends on the hosts' state.
     let parts = list(run, &up);
     run.run_parts(&mut up, &parts)
@@ -116,6 +122,10 @@ impl Up {
         prerequisites::check_networks(run)?;
         self.sources.download(run)?;
         run.log_in_and_lock()?;
+        // A control plane without a login may be the one that has the CA.
+        if run.is_running() || run.has_logins() {
+            run.check_authorities(&run.hosts())?;
+        }
         self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
         if self.is_runnable {
             machines::check(run, self)?;

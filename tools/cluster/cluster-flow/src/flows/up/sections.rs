@@ -5,7 +5,6 @@ use std::{env, fs};
 
 use cli::{Context, Error};
 use fault::SecretRef;
-use records::Status;
 use serde_json::Value;
 
 use crate::hosts::Hosts;
@@ -89,9 +88,7 @@ pub(super) fn run_on_server(run: &mut Run, server: &str, command: &[impl AsRef<s
         // An add-on of this run may bring the server.
         3 if run.is_plan() => {
             let why = "the server is unavailable, so this plan lacks its changes";
-            let mut finding = run.finding(server, "server", why, "check its address in the document");
-            finding.status = Status::Unknown;
-            run.report.records(&[finding]);
+            run.report_unchecked(server, "server", why, "check its address in the document");
         }
         status => return Err(Stop::Status(status)),
     }

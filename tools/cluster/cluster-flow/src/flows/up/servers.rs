@@ -25,6 +25,8 @@ pub(super) fn try_plan(run: &mut Run, up: &Up, server: &str, plan: &[&str]) -> O
         run.report.message(format!(
             "the run will end early unless {server} works by the time it is needed: {reason}"
         ));
+        run.report
+            .messages(reply.messages.lines().find(|line| line.starts_with("hint: ")).unwrap_or_default());
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use crate::flows::up::Up;
 use crate::hosts::{Host, Hosts};
 use crate::part::{Commands, Part};
 use crate::remote::{CA_CERTIFICATE, Remote};
+use crate::reply::HostResult;
 use crate::run::{Outcome, Run, Verb};
 
 const COMMANDS: &[&str] = &["lb-render", "lb-apply", "ha-vipcheck", "ha-notify"];
@@ -101,13 +102,21 @@ fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
     let command = Remote::bare_command("vip-status")
         .args(addresses.iter().map(|vip| format!("--vip={vip}")))
         .args(interface);
-    let mut vips: Vec<Vip> = run.fan_out(balancers, &command.fan_options(&["--records"]))?.records("vip")?;
+    let reply = run.fan_out(balancers, &command.fan_options(&["--records"]))?;
+    let (mut vips, results): (Vec<Vip>, _) = (reply.records("vip")?, reply.results()?);
     let silent = balancers.without(&balancers.named(vips.iter().map(|vip| vip.host.as_str())));
+    for name in silent.names() {
+        let result = results.iter().find(|result| result.host == name);
+        let reason = result.map_or("no result".to_owned(), HostResult::failure_reason);
+        let why = format!("not checked whether the virtual address is free: {reason}");
+        // An earlier release has not installed vip-status.
+        if result.is_some_and(|result| result.rc == Some(127)) {
+            run.report.message(format!("{name}: {why}"));
+        } else {
+            run.report_unchecked(name, "vip", why, "check that the host has the interface of its entry");
+        }
+    }
     if !silent.is_empty() {
-        let names = silent.names().collect::<Vec<_>>().join(", ");
-        run.report.message(format!(
-            "not checked whether the virtual address is free: vip-status failed on {names}"
-        ));
         return Ok(());
     }
     let held: Vec<_> = vips.iter().filter(|vip| vip.local).map(|vip| vip.address).collect();

@@ -115,7 +115,8 @@ fn converge(
 ) -> Outcome {
     let seed = run.seed();
     let marker = Remote::system("test").args(["-e", &format!("/var/lib/bareplane/addons/{ADDON}")]);
-    if daemon_set.is_removed() && run.is_running() && run.try_output(&seed, &marker)?.is_some() {
+    // Only status 1 shows that it is absent.
+    if daemon_set.is_removed() && run.is_running() && !run.result_of(&seed, &marker)?.is_negative() {
         daemon_set.converge(run, &seed, verb)?;
     }
     if let Some(settings) = run.platform().logging.clone() {

@@ -72,6 +72,19 @@ const PARTS: &Parts<Up> = &[
     &recheck::Recheck,
 ];
 
+/// The keys and programs that a part sets up under another name than its own.
+const SUBJECTS: [(&str, &str); 9] = [
+    ("nodes", "firewall swap sysctl"),
+    ("runtime", "containerd registries registry_mirrors"),
+    ("balancers", "load_balancing listeners haproxy keepalived lb"),
+    ("reconfigure", "encryption audit oidc pod_security kubelet_certificates api_server"),
+    ("groups", "node_groups labels taints"),
+    ("network", "cni calico"),
+    ("renewal", "certificate_renewal"),
+    ("addons", "tls"),
+    ("updates", "image_updates"),
+];
+
 /// The names of the parts that `--part` selects.
 pub(super) struct Selection(Vec<&'static str>);
 
@@ -80,11 +93,29 @@ impl Selection {
     pub(super) fn parse(list: Option<&str>) -> cli::Result<Self> {
         let all: Vec<_> = PARTS.iter().map(|part| part.title()).filter(|name| !name.is_empty()).collect();
         let Some(list) = list else { return Ok(Self(all)) };
-        let find = |name: &str| {
-            let unknown = || Error::invalid("", format!("no such part: {name}; there are {}", all.join(" ")));
-            all.iter().copied().find(|known| *known == name).ok_or_else(unknown)
+        let unknown = |name: &str| {
+            let error = Error::invalid("", format!("no such part: {name}; there are {}", all.join(" ")));
+            let subjects = SUBJECTS.iter().flat_map(|(_, subjects)| subjects.split(' '));
+            let Some(meant) = platform::closest(name, all.iter().copied().chain(subjects)) else {
+                return error;
+            };
+            match SUBJECTS.iter().find(|(_, subjects)| subjects.split(' ').any(|subject| subject == meant)) {
+                Some((part, _)) => error.hint(format!("{meant} belongs to `--part {part}`")),
+                None => error.hint(format!("did you mean `--part {meant}`?")),
+            }
         };
-        list.split(',').filter(|name| !name.is_empty()).map(find).collect::<Result<_, _>>().map(Self)
+        let names: Vec<_> = list.split(',').filter(|name| !name.is_empty()).collect();
+        if names.is_empty() {
+            return Err(Error::invalid("", "--part takes a value"));
+        }
+        let find = |name: &str| all.iter().copied().find(|known| *known == name).ok_or_else(|| unknown(name));
+        names.into_iter().map(find).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Returns the selected parts that have no work in this run.
+    pub(super) fn idle_parts(&self, run: &Run) -> Vec<&'static str> {
+        let is_idle = |name: &&str| !PARTS.iter().any(|part| part.title() == *name && part.takes_part(run));
+        self.0.iter().copied().filter(is_idle).collect()
     }
 
     pub(super) fn has(&self, part: &dyn ListedPart<Up>) -> bool {

@@ -98,7 +98,10 @@ fn check_without_manifest(run: &mut Run, up: &Up) {
         // Nothing was downloaded or requested.
         _ if run.findings.has_local_failure() => {}
         (None, true, _) | (Some(_), true, Some(true)) => {}
-        (Some(_), true, None) => run.report.message("the API does not answer: Calico stays as it is"),
+        (Some(_), true, None) => {
+            let why = "the API does not answer: Calico stays as it is";
+            run.report_unchecked(&run.cluster(), "calico", why, "run this again when the API answers");
+        }
         (Some(version), ..) => {
             let why = format!("the document asks for Calico {version}, but its manifest is not available");
             let mut finding = run.finding(&run.cluster(), "calico-manifest", why, MANIFEST_FIX);

@@ -36,7 +36,8 @@ impl Part<Up> for Renewal {
             Remote::system("systemd-analyze").args(["calendar", "--"]).arg(Arg::literal(&renewal.schedule));
         if !run.try_output(&host, &analysis)?.is_some_and(|text| text.contains("From now")) {
             run.add_local_problem(
-                "systemd does not accept cluster.certificate_renewal.schedule, or it never comes".to_owned(),
+                "systemd does not accept cluster.certificate_renewal.schedule, or it never comes\n\
+                 hint: write for example `schedule: \"03:00\"`",
             );
         }
         Ok(())

@@ -144,7 +144,7 @@ fn plan_nodes(run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Vec<Hosted<C
 
 fn check_skew(run: &mut Run, up: &Up) -> Outcome {
     let command = Remote::command("kubeadm-upgrade", "skew")
-        .args(option("select", run.options.select.as_ref()))
+        .args(option("select", run.options.select.as_ref().map(|_| run.selector(&run.inventory.selected()))))
         .for_host();
     let reply = run.try_on(&run.seed(), &command, Negative::Answer)?;
     if reply.status == 0 {
