@@ -70,7 +70,12 @@ fn refusal(program: &Path, args: &[String]) -> Option<String> {
     let mut command = Command::new(program);
     command.args(args).args(["--help", "--help"]).env_remove("BAREPLANE_PLATFORM").stdin(Stdio::null());
     let message = String::from_utf8_lossy(&command.output().expect("the program starts").stderr).into_owned();
-    REFUSALS.iter().any(|text| message.contains(text)).then(|| format!("{}: {message}", args.join(" ")))
+    // A value in capitals or braces is a placeholder.
+    let value = message.split_once("invalid value '").and_then(|(_, rest)| rest.split('\'').next());
+    let is_literal =
+        |value: &str| value.starts_with(char::is_lowercase) && message.contains("possible values");
+    (value.is_some_and(is_literal) || REFUSALS.iter().any(|text| message.contains(text)))
+        .then(|| format!("{}: {message}", args.join(" ")))
 }
 
 fn programs() -> Vec<(String, PathBuf)> {
@@ -130,4 +135,7 @@ fn finds_command_lines_in_prose_and_notices_a_wrong_one() {
     assert_eq!(found, [vec!["check", "--routes"], vec!["size", "--bits", "{n}"]]);
     common::build(["net-plan"].into_iter());
     assert!(refusal(&common::binary("net-plan"), &found[1]).is_some());
+    assert!(
+        refusal(&common::binary("net-plan"), &["check", "--format", "table"].map(str::to_owned)).is_some()
+    );
 }

@@ -10,6 +10,7 @@ mod aliases;
 mod common;
 mod connection_options;
 mod contract;
+mod document_hints;
 mod earlier_releases;
 mod examples;
 mod ha_notify;

@@ -1,0 +1,54 @@
+# The keys that have no row in the tables, for tests/tests/document_hints.rs.
+version: 1
+name: rest
+databases:
+  shop: {url: "postgres://app@db/shop"}
+  store: {url: "mysql://app@db/store"}
+kafka:
+  brokers: ["kafka:9092"]
+  login: {user: shop, password: env:PASSWORD, ca_file: ca.crt}
+  registry: {url: "https://schemas:8081", user: shop, password: env:PASSWORD}
+topics:
+  raw: {key: [id], partitioner: murmur2, config: {retention.ms: "1000"}}
+  masked: {key: [id]}
+  clicks: {format: json}
+  joined: {}
+  late: {}
+  totals: {}
+captures:
+  - name: live
+    from: shop
+    tables: [customers]
+    mode: cdc
+    slot: live
+    publication: live
+    prefix: live
+    replicas: 1
+    rules: {customers: {columns: [id, phone], clean: [{hash: {fields: [phone], key: env:KEY}}]}}
+sources:
+  - {name: orders, from: shop, table: orders, mode: cdc, slot: orders, accept_gaps: true, accept_schema: true, resnapshot: first, to: raw}
+  - {name: stock, from: store, table: stock, mode: cdc, server_id: 7, to: clicks}
+transforms:
+  - {name: mask, from: raw, clean: [{hash: {fields: [card], key: env:KEY}}], to: masked}
+windows:
+  - name: pairs
+    from: [clicks]
+    to: joined
+    time: {field: at, watermark: 1m, idle: 5m, late: late, unit: ms}
+    window: {tumbling: 1m}
+    aggregates: {n: count}
+    join: {topic: masked, on: [id], within: 5m}
+queries:
+  - name: totals
+    from: {clicks: {columns: "id bigint, at timestamp", time: {field: at, watermark: 2m}}}
+    lookups: {customers: {database: shop, table: customers}, past: {lake: tables, table: customers}}
+    sql: SELECT id FROM clicks
+    to: totals
+sinks:
+  - {kind: lake, name: files, from: [joined], url: "s3://lake/files", roll: {size: 1GiB, age: 1h}}
+  - {kind: lake, name: tables, capture: live, url: "s3://lake/tables", format: iceberg, catalog: glue, namespace: shop, retain: 7d}
+  - {kind: warehouse, name: copy, capture: live, url: "postgres://app@copy/shop", schema: shop}
+  - {kind: warehouse, name: load, from: files, topic: joined, url: "redshift://app@c/shop", table: pairs, on_empty: refill}
+  - {kind: nosql, name: cache, from: [joined], store: redis, url: "redis://cache", table: pairs, pk: id, sk: at, newer_by: at}
+spark: {version: 4.0.1, offline: true}
+watch: {lag_max: 100, age_max: 5m, slot_max: 1GiB, freshness: 1h}
