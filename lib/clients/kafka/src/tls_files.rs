@@ -35,7 +35,7 @@ pub(crate) fn inline(config: &ClientConfig) -> Result<ClientConfig> {
         let bundle = Bundle::read(path).map_err(|error| failure(CERTIFICATE, &error))?;
         let key = x509::read_file(key_path, PrivateKey::parse).map_err(|error| failure(KEY, &error))?;
         let chain = Chain::for_key(bundle.certificates, &key).map_err(|error| failure(KEY, &error))?;
-        replace(CERTIFICATE, chain.to_pem());
+        replace(CERTIFICATE, chain.with_unrelated().to_pem());
         replace(KEY, key.to_pem());
     }
     Ok(inlined)

@@ -11,13 +11,13 @@ use crate::{Context, Error, Result};
 const MAX_SECRET_BYTES: u64 = 64 << 10;
 
 /// Reads a secret to log in with, without its final line end. An empty one gets a warning, since some servers
-/// accept it.
+/// accept it; `file:/dev/null` is empty on purpose.
 ///
 /// # Errors
 /// As [`read_secret_text`].
 pub fn read_secret(reference: &SecretRef) -> Result<String> {
     let secret = read_line(reference)?;
-    if secret.trim().is_empty() {
+    if secret.trim().is_empty() && !matches!(reference, SecretRef::File(path) if path == "/dev/null") {
         warn_once(format!("the secret {reference} is empty"), empty_hint(reference));
     }
     Ok(secret)

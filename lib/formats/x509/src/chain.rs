@@ -45,6 +45,13 @@ impl Chain {
         Ok(Self::new(leaf, certificates))
     }
 
+    /// Appends the unrelated certificates, for a connection whose peer may know a use for them.
+    #[must_use]
+    pub fn with_unrelated(mut self) -> Self {
+        self.certificates.append(&mut self.unrelated);
+        self
+    }
+
     /// Returns the first certificate.
     pub fn leaf(&self) -> &Certificate {
         &self.certificates[0]

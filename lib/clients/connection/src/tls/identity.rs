@@ -34,7 +34,7 @@ impl Identity {
         let certificates = Bundle::read(certificate)?.certificates;
         let key = x509::read_file(key, PrivateKey::parse)?;
         let chain = Chain::for_key(certificates, &key).map_err(|error| error.in_file(certificate))?;
-        Ok(Self::from_pem(chain.to_pem().as_bytes(), key.to_pem().as_bytes()))
+        Ok(Self::from_pem(chain.with_unrelated().to_pem().as_bytes(), key.to_pem().as_bytes()))
     }
 
     /// Returns the certificates and the key as one PEM text, for libraries that do not use rustls. The key of a
@@ -69,7 +69,7 @@ impl From<Arc<CertifiedKey>> for Identity {
 fn load(certificates: &[u8], key: &[u8]) -> Result<CertifiedKey> {
     let (certificates, key) = (Bundle::parse(certificates)?.certificates, PrivateKey::parse(key)?);
     let signing_key = any_supported_type(key.der()).map_err(|_| x509::Error::UnsupportedKey)?;
-    let chain = Chain::for_key(certificates, &key)?;
+    let chain = Chain::for_key(certificates, &key)?.with_unrelated();
     let chain = chain.certificates().iter().map(|certificate| certificate.der.clone().into());
     Ok(CertifiedKey::new(chain.collect(), signing_key))
 }
