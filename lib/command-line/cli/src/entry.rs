@@ -55,6 +55,7 @@ pub fn main_with<A: Parser>(
 ) -> ExitCode {
     let argv: Vec<OsString> = std::env::args_os().collect();
     message::init(LogSettings { tool: tool.name, reads: tool.reads, ..scan_log_settings(&argv) });
+    process::limit_shutdown(|| message::error("interrupted: the current step did not end in time", None));
     match parse_and_run(tool, argv.clone(), adapt, run) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Result};
 use files::Lock;
-use process::{Retry, StopSignal};
+use process::{Retry, ShutdownInhibitor, StopSignal};
 
 /// The directory of the lock, below the node's root directory.
 const DIRECTORY: &str = "var/lib/bareplane/kubeadm";
@@ -16,10 +16,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Excludes other changes of a node's Kubernetes files, packages and services until it is dropped.
 ///
 /// Child processes inherit it. So a run also waits for a kubeadm or a package manager that has outlived a killed
-/// run, and a command that the holder starts does not wait for its parent.
+/// run, and a command that the holder starts does not wait for its parent. After a termination signal, the
+/// holder gets the time to complete or revert its change.
 #[derive(Debug)]
 pub struct NodeLock {
     _own_lock: Option<Lock>,
+    _inhibitor: ShutdownInhibitor,
 }
 
 impl NodeLock {
@@ -33,7 +35,7 @@ impl NodeLock {
         fs::create_dir_all(&directory).context(format!("creating {}", directory.display()))?;
         let path = directory.join("lock");
         if is_held_by_this_process(&path) {
-            return Ok(Self { _own_lock: None });
+            return Ok(Self { _own_lock: None, _inhibitor: ShutdownInhibitor::acquire() });
         }
         let lock = match Lock::acquire(&path) {
             Err(files::Error::Locked { .. }) => {
@@ -45,7 +47,7 @@ impl NodeLock {
         };
         let lock = lock.context(CONTEXT)?;
         lock.share_with_children().context(CONTEXT)?;
-        Ok(Self { _own_lock: Some(lock) })
+        Ok(Self { _own_lock: Some(lock), _inhibitor: ShutdownInhibitor::acquire() })
     }
 
     /// Returns whether a change of this node has ever taken the lock. If not, checks need none, and a refusal

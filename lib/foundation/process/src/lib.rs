@@ -6,7 +6,8 @@
 //!
 //! [`StopSignal`] turns termination signals and deadlines into a flag that a loop can check, and
 //! [`ReloadSignal`] does so for SIGHUP. [`InterruptibleReader`], [`InterruptibleWriter`] and
-//! [`InterruptibleSocket`] stop blocking after a stop request.
+//! [`InterruptibleSocket`] stop blocking after a stop request. [`limit_shutdown`] ends a process that blocks
+//! elsewhere.
 //!
 //! [`Retry`] repeats a failed operation, with delays from [`backoff_delay`]. [`Linger`] limits how long a
 //! partial batch waits for more input.
@@ -27,6 +28,7 @@ mod reader;
 mod reload;
 mod retry;
 mod run;
+mod shutdown;
 mod socket;
 mod stop;
 mod termination;
@@ -40,6 +42,7 @@ pub use reader::InterruptibleReader;
 pub use reload::ReloadSignal;
 pub use retry::{Retry, RetryEnd};
 pub use run::{Error, ProcessExit, RunOptions, RunOutput, run};
+pub use shutdown::{ShutdownInhibitor, limit_shutdown};
 pub use socket::InterruptibleSocket;
 pub use stop::{StopSignal, requested_reason};
 pub use writer::InterruptibleWriter;

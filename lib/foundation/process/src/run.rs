@@ -11,8 +11,8 @@ use fault::{Fault, FaultKind};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use crate::spawn_detached;
 use crate::termination::{self, DeferredTermination};
+use crate::{shutdown, spawn_detached};
 
 /// The time to wait for a killed program to exit. It may be stuck in the kernel, for example on an
 /// unreachable file server.
@@ -91,7 +91,8 @@ impl Fault for Error {
 /// Runs a program until it exits or times out.
 ///
 /// A termination signal to this process is forwarded to the program, and takes effect here after the program
-/// has exited. If a [`StopSignal`](crate::StopSignal) catches signals, they are not forwarded.
+/// has exited. If a [`StopSignal`](crate::StopSignal) catches signals, they are not forwarded, and the program
+/// gets SIGTERM only at the limit of [`limit_shutdown`](crate::limit_shutdown).
 ///
 /// # Errors
 /// Fails if the program cannot be started. A program that fails is not an error: see [`RunOutput::exit`].
@@ -143,6 +144,7 @@ fn wait_with_timeout(
             return Ok(ProcessExit::TimedOut);
         }
         let signal = termination::pending_signal().and_then(|number| Signal::try_from(number).ok());
+        let signal = signal.or(shutdown::is_overdue().then_some(Signal::SIGTERM));
         if signal != forwarded_signal && !options.must_finish {
             let _ = killpg(process_group(child), signal);
             forwarded_signal = signal;

@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::{ReloadSignal, termination};
+use crate::{ReloadSignal, shutdown, termination};
 
 /// Tells a loop that a signal or a deadline has requested it to stop.
 ///
-/// Once a `StopSignal` exists, the signals that it catches no longer terminate the process.
+/// Once a `StopSignal` exists, the signals that it catches no longer terminate the process, until the limit of
+/// [`limit_shutdown`](crate::limit_shutdown).
 #[derive(Debug)]
 pub struct StopSignal {
     signal: Arc<AtomicUsize>,
@@ -63,6 +64,7 @@ impl StopSignal {
     fn install(signals: &[i32]) -> io::Result<Self> {
         termination::with_signals_blocked(|| {
             let stop = Self::register_handlers(signals)?;
+            shutdown::start_watchdog(signals)?;
             termination::hand_over();
             Ok(stop)
         })

@@ -133,7 +133,7 @@ pub(crate) fn is_ignored(signal: i32) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::os::unix::process::ExitStatusExt;
     use std::path::Path;
     use std::process::{Command, ExitStatus, Stdio};
@@ -146,7 +146,7 @@ mod tests {
     /// Runs `scenario` in a copy of this test program, since signals affect the whole process. Returns its
     /// status, and the file `log` of its working directory.
     #[expect(clippy::exit, reason = "the copy must not go on to the assertions about itself")]
-    fn in_own_process(launcher: &str, scenario: fn()) -> (ExitStatus, String) {
+    pub(crate) fn in_own_process(launcher: &str, scenario: fn()) -> (ExitStatus, String) {
         const MARKER: &str = "IS_TEST_SCENARIO";
         if env::var_os(MARKER).is_some() {
             scenario();

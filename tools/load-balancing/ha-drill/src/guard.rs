@@ -3,6 +3,8 @@
 use std::io::{self, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
+use process::ShutdownInhibitor;
+
 /// A child process that runs the repair command if ha-drill exits without dismissing it.
 ///
 /// The child reads from a pipe whose write end only ha-drill holds, so any exit causes EOF and triggers the
@@ -11,6 +13,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 pub(crate) struct RepairGuard {
     child: Child,
     pipe: Option<ChildStdin>,
+    /// A signal must not cut the repair short.
+    _inhibitor: ShutdownInhibitor,
 }
 
 impl RepairGuard {
@@ -29,7 +33,7 @@ impl RepairGuard {
             .stderr(Stdio::null());
         let mut child = process::spawn_detached(&mut shell)?;
         let pipe = child.stdin.take();
-        Ok(Self { child, pipe })
+        Ok(Self { child, pipe, _inhibitor: ShutdownInhibitor::acquire() })
     }
 
     /// Makes the guard exit without running the repair command, and waits for it.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, StepReporter};
 use file_transaction::{FileTree, JournalState, TreeWriter};
-use process::StopSignal;
+use process::{ShutdownInhibitor, StopSignal};
 
 use crate::job::{self, Job};
 use crate::pending::PendingReload;
@@ -77,6 +77,7 @@ pub(crate) fn watch(
     let tree = location.tree("localhost")?;
     let _guard_lock = tree.guard(id).context("guarding")?;
     StepReporter::new(out).done("guard")?;
+    let inhibitor = ShutdownInhibitor::acquire();
     let mut window = ConfirmationWindow { timeout, deadline: Instant::now() + timeout, is_verified: false };
     let pending_state = || {
         let state = tree.state(id).context("reading the journal")?;
@@ -104,7 +105,8 @@ pub(crate) fn watch(
         cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(timeout)));
     }
     let pending_reload = PendingReload::new(&tree, location)?;
-    Job { tree, writer, service, stop, steps: StepReporter::new(out), pending_reload }.roll_back(id)
+    Job { tree, writer, service, stop, steps: StepReporter::new(out), pending_reload, _inhibitor: inhibitor }
+        .roll_back(id)
 }
 
 /// The period in which a change must be confirmed. It restarts when the verification ends; before that, it

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use cli::{Answer, Context, Error, Out, StepReporter};
 use file_transaction::{FileTree, RevertedChange, TreeWriter};
-use process::StopSignal;
+use process::{ShutdownInhibitor, StopSignal};
 
 use crate::LocationArgs;
 use crate::deadline::StepDeadline;
@@ -19,6 +19,8 @@ pub(crate) struct Job<'a> {
     pub(crate) stop: &'a StopSignal,
     pub(crate) steps: StepReporter<'a>,
     pub(crate) pending_reload: PendingReload,
+    /// A signal must not cut a rollback short.
+    pub(crate) _inhibitor: ShutdownInhibitor,
 }
 
 /// Acquires the tree's lock. Reports a failed `lock` step if another process holds it.
@@ -46,7 +48,15 @@ impl<'a> Job<'a> {
         let mut steps = StepReporter::new(out);
         let writer = lock(&tree, location, &mut steps)?;
         let pending_reload = PendingReload::new(&tree, location)?;
-        Ok(Self { tree, writer, service, stop, steps, pending_reload })
+        Ok(Self {
+            tree,
+            writer,
+            service,
+            stop,
+            steps,
+            pending_reload,
+            _inhibitor: ShutdownInhibitor::acquire(),
+        })
     }
 
     /// Records that the daemons have to reload, before their files are restored.
