@@ -142,7 +142,9 @@ impl Upgrade<'_> {
     }
 
     fn step(&mut self, name: &str, run: fn(&mut Self) -> cli::Result<()>) -> cli::Result<()> {
-        let is_stopped = StopSignal::on_signals().unavailable("catching signals")?.is_requested();
+        // From here on a signal lets the step finish. A new `StopSignal` does not know of an earlier signal.
+        StopSignal::on_signals().unavailable("catching signals")?;
+        let is_stopped = process::requested_reason().is_some();
         let result = if is_stopped { Err(Error::unavailable("upgrading", "interrupted")) } else { run(self) };
         self.steps.report(name, result.is_ok(), result.is_err().then_some("failed"))?;
         result
