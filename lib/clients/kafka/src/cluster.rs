@@ -301,6 +301,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the request times out.
     pub fn groups(&self) -> Result<Vec<Group>> {
+        self.wait_for_broker()?;
         let group_list =
             self.explain_result(self.client.fetch_group_list(None, self.connection.request_timeout()), "")?;
         let mut groups: Vec<_> = group_list.groups().iter().map(convert_group).collect();
@@ -313,6 +314,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the group does not exist, or the request times out.
     pub fn group(&self, name: &str) -> Result<Group> {
+        self.wait_for_broker()?;
         let group_list = self.explain_result(
             self.client.fetch_group_list(Some(name), self.connection.request_timeout()),
             name,
@@ -325,6 +327,15 @@ impl Cluster {
         // the old API. Its group list contains only groups that exist.
         let listed_group = self.groups()?.into_iter().find(|group| group.name == name);
         listed_group.ok_or_else(|| Error::NoSuchGroup(name.to_owned()))
+    }
+
+    /// Waits for the first response, which has the cluster's ID. A stop request shortens this wait, but not that of a
+    /// single call.
+    fn wait_for_broker(&self) -> Result<()> {
+        if self.client.client().fetch_cluster_id(Duration::ZERO).is_none() {
+            fetch_metadata(&self.client, None, &self.connection)?;
+        }
+        Ok(())
     }
 
     fn explain_result<T>(&self, result: std::result::Result<T, KafkaError>, name: &str) -> Result<T> {
@@ -398,7 +409,8 @@ pub(crate) fn with_retries<T>(
     loop {
         let time_left = connection.request_timeout().saturating_sub(started_at.elapsed());
         match request(if time_left < 2 * attempt_timeout { time_left } else { attempt_timeout }) {
-            Err(Error::Network(_) | Error::Timeout) if time_left >= 2 * attempt_timeout => {
+            Err(error @ (Error::Network(_) | Error::Timeout)) if time_left >= 2 * attempt_timeout => {
+                connection.report_delay(started_at.elapsed(), || error);
                 attempt_timeout = (2 * attempt_timeout).min(Duration::from_secs(2));
             }
             result => return result,

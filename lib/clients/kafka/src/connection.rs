@@ -23,11 +23,13 @@ pub struct Connection {
     login: Option<Login>,
     /// Returns whether shutdown has been requested.
     should_stop: Arc<dyn Fn() -> bool + Send + Sync>,
+    on_delay: fn(&Error),
 }
 
 /// The request timeout once shutdown has been requested. A command then has ten seconds, in which it may need
 /// to flush its messages and abort a transaction.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
+const REPORTED_DELAY: Duration = Duration::from_secs(5);
 
 /// The isolation level, which decides what a consumer sees of transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,8 +66,17 @@ impl Connection {
     /// Creates a connection to the given bootstrap brokers, each `HOST:PORT`.
     pub fn new(brokers: &[String]) -> Self {
         let (settings, secrets) = (BTreeMap::new(), BTreeMap::new());
-        let (timeout, should_stop) = (Duration::from_secs(30), Arc::new(|| false));
-        Self { brokers: brokers.join(","), settings, secrets, timeout, login: None, should_stop }
+        let (timeout, should_stop) =
+            (Duration::from_secs(30), Arc::new(|| process::requested_reason().is_some()));
+        Self {
+            brokers: brokers.join(","),
+            settings,
+            secrets,
+            timeout,
+            login: None,
+            should_stop,
+            on_delay: |_| (),
+        }
     }
 
     /// Sets the timeout for one request.
@@ -75,11 +86,26 @@ impl Connection {
         self
     }
 
-    /// Sets a shutdown check. Once it returns true, requests time out after at most 4 s.
+    /// Replaces the shutdown check, by default the process's stop request. Once it returns true, requests time out
+    /// after at most 4 s.
     #[must_use]
     pub fn with_stop_check(mut self, should_stop: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.should_stop = Arc::new(should_stop);
         self
+    }
+
+    /// Sets a function that gets the cause, repeatedly, while the brokers have not responded for 5 s.
+    #[must_use]
+    pub fn on_delay(mut self, report: fn(&Error)) -> Self {
+        self.on_delay = report;
+        self
+    }
+
+    /// Reports the cause of a wait that has become long.
+    pub(crate) fn report_delay(&self, waited: Duration, cause: impl FnOnce() -> Error) {
+        if waited >= REPORTED_DELAY {
+            (self.on_delay)(&cause());
+        }
     }
 
     /// Returns the current request timeout, which is shorter during shutdown.

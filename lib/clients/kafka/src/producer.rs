@@ -403,7 +403,17 @@ impl Producer {
     /// # Errors
     /// Fails if the request times out.
     pub fn init_transactions(&self) -> Result<()> {
-        self.convert_txn_result(self.client.init_transactions(self.connection.request_timeout()))
+        let started_at = Instant::now();
+        let report_delay = || {
+            // The queue has the cause.
+            let _ = self.poll(Duration::ZERO);
+            self.connection.report_delay(started_at.elapsed(), || self.explain(Error::Timeout));
+        };
+        self.convert_txn_result(self.call_in_thread(
+            BaseProducer::init_transactions,
+            started_at,
+            report_delay,
+        )?)
     }
 
     /// Whether a transaction is open.
@@ -523,7 +533,7 @@ impl Producer {
     /// the request times out.
     pub fn commit(&self) -> Result<()> {
         self.flush()?;
-        let commit_result = self.end_transaction(BaseProducer::commit_transaction, Instant::now(), || ())?;
+        let commit_result = self.call_in_thread(BaseProducer::commit_transaction, Instant::now(), || ())?;
         // During a takeover, a broker can refuse the commit without a reason. Its response to an abort has one.
         let has_no_reason =
             commit_result.as_ref().is_err_and(|error| error.rdkafka_error_code() == Some(Code::Unknown));
@@ -545,7 +555,7 @@ impl Producer {
         self.drain_in_flight(self.connection.request_timeout() / 2);
         // The abort blocks until the delivery reports are read.
         let discard_reports = || while self.queue.poll(Duration::ZERO).is_some() {};
-        let abort_result = self.end_transaction(BaseProducer::abort_transaction, started_at, discard_reports);
+        let abort_result = self.call_in_thread(BaseProducer::abort_transaction, started_at, discard_reports);
         discard_reports();
         self.delivery_error.borrow_mut().take();
         self.delivered_offsets.replace(self.delivered_before_txn.take());
@@ -554,12 +564,12 @@ impl Producer {
         abort_result
     }
 
-    /// Makes a commit or abort call on another thread, so that a stop signal can shorten the wait.
+    /// Makes a transactional call on another thread, so that a stop signal can shorten the wait.
     ///
     /// Short calls that resume each other are not safe: a resumed call can get two results for one step.
     /// librdkafka hands the spare one to the next `begin_transaction`, which then succeeds without
     /// starting a transaction.
-    fn end_transaction(
+    fn call_in_thread(
         &self,
         call: fn(&BaseProducer<Diagnostics>, Duration) -> KafkaResult<()>,
         started_at: Instant,

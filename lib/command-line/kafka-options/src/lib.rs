@@ -85,6 +85,7 @@ impl BrokerArgs {
         };
         let brokers = self.platform.kafka_brokers(brokers)?;
         let mut connection = Connection::new(&brokers)
+            .on_delay(warn_of_delay)
             .timeout(self.timeout.map_or(REQUEST_TIMEOUT, |timeout| REQUEST_TIMEOUT.min(*timeout)));
         if let Some(login) = self.login(document)? {
             let context = "reading the login to Kafka";
@@ -115,4 +116,11 @@ impl BrokerArgs {
             .log_in(Environment { variables: variables.collect(), proxy })
             .context("logging in to Kafka")
     }
+}
+
+/// Says once why the command is silent.
+#[cfg(not(minimal_build))]
+fn warn_of_delay(cause: &kafka::Error) {
+    static WARNING: std::sync::Once = std::sync::Once::new();
+    WARNING.call_once(|| cli::warn(format!("waiting for the brokers: {cause}")));
 }
