@@ -45,11 +45,13 @@
 //! `status` prints a line for each area, and then the findings, worst first and causes before their effects, each
 //! with the next command to run.
 //! It changes nothing. It logs in to each host once, as root or with sudo, and runs the commands that
-//! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout` is shown as
-//! not checked; so is an area that the document does not have. The logins use `--fast-kex` of ssh-fan(1); to
+//! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout`, fails to run, or
+//! prints what cannot be read is `unknown`, and the status is 1. It is only a warning if a host's commands are too old to
+//! have the check, or if Zabbix's login is not on this machine. An area that the document does not have is shown as not
+//! checked too, but affects no status. The logins use `--fast-kex` of ssh-fan(1); to
 //! insist on sntrup761, make it the only entry of `KexAlgorithms`.
 //!
-//! - `hosts`: each one accepts the login. A disk warns from 85 % of its space or inodes, and fails from 98 %.
+//! - `hosts`: each one accepts the login, and the cluster is built. A disk warns from 85 % of its space or inodes, and fails from 98 %.
 //!   No roll has stopped half way, and no operation has waited for 45 minutes.
 //! - `balancers`: haproxy and keepalived run and reach all their servers; one balancer holds each address.
 //! - `etcd`: the checks of etcd-check(1); the backup timer works, and a daily backup and its off-site copy are

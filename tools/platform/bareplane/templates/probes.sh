@@ -1,14 +1,21 @@
 # The checks of `bareplane status` and `monitor` on one host. They prepend the variables; the arguments are the host's
 # name and roles.
-# Each line of output starts with the name of its probe and a tab. A probe's last line is `exit STATUS`.
+# Each line of output starts with the name of its probe and a tab, or with `NAME+` if the next one continues it.
+# A probe's last line is `exit STATUS`.
 # shellcheck shell=bash disable=SC2154
 set -u
 export LC_ALL=C PATH=$COMMANDS:$PATH:/usr/sbin:/sbin KUBECONFIG=/etc/kubernetes/admin.conf
 PKI=/etc/kubernetes/pki AGENTS=/etc/bareplane/agents MONITOR=/var/lib/bareplane/monitor
+JOURNAL=/var/lib/bareplane/node-roll/journal.json
 
-# probe NAME COMMAND…: runs it in the background. Lines are written whole, so that those of other probes do not mix in.
+# probe NAME COMMAND…: runs it in the background. Other probes cannot mix into a write of at most 4,096 bytes, so longer
+# lines are split, between UTF-8 characters.
 probe() {
-  { "${@:2}" 2>&1; printf '\nexit %s\n' $?; } | awk -v name="$1" 'length { print name "\t" substr($0, 1, 3900); fflush() }' &
+  { "${@:2}" 2>&1; printf '\nexit %s\n' $?; } | awk -v name="$1" '{
+    for (start = 1; start <= length($0); start += size) {
+      for (size = 3900; size > 3897 && substr($0, start + size, 1) ~ /[\200-\277]/; ) size--
+      print name (start + size <= length($0) ? "+" : "") "\t" substr($0, start, size); fflush()
+    } }' &
 }
 
 # A here-string could need room on a full disk.
@@ -30,11 +37,12 @@ urls() {
 age() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | { ! read -r time || echo "$((EPOCHSECONDS - time))"; }; }
 
 # show PROPERTY,… UNIT…: prints a line for each unit.
-show() {
+show() (
+  set -o pipefail
   systemctl show --property="$1" "${@:2}" | awk -v RS= -v FS='\n' -v list="$1" '{ split("", unit); count = split(list, names, ",")
     for (i = 1; i <= NF; i++) { split($i, pair, "="); unit[pair[1]] = pair[2] }
     for (i = 1; i <= count; i++) printf "%s%s", unit[names[i]] == "" ? "-" : unit[names[i]], i < count ? " " : "\n" }'
-}
+)
 
 units() {
   show Id,ActiveState,Result,LoadState haproxy keepalived zabbix-agent bareplane-{backup,checks,hardware,heartbeat,renewal}.timer \
@@ -50,19 +58,22 @@ steps() {
 # Prints `running` while a flow or a roll holds its lock, and then the journal of the last roll.
 operation() {
   local lock
-  for lock in /run/bareplane/{cluster,node-roll}.lock; do [ ! -e $lock ] || flock -ns $lock true || echo running; done
-  cat /var/lib/bareplane/node-roll/journal.json 2>/dev/null || true
+  for lock in /run/bareplane/{cluster,node-roll}.lock; do [ ! -e "$lock" ] || flock -ns "$lock" true || echo running; done
+  [ ! -e $JOURNAL ] || cat $JOURNAL
 }
+
+firewall() { if [ -e /etc/bareplane/firewall.nft ]; then nft list chain inet bareplane_host input; else echo absent; fi; }
 
 # shellcheck disable=SC2046 # our own names
 ages() {
   echo "backup $(age "$BACKUP_DIR"/*.tar)"
+  echo "ca $(age $PKI/ca.crt)"
   echo "sent $(age $MONITOR/sent)"
   echo "monitoring $(age $AGENTS/zabbix.psk)"
   echo "readings $(age $MONITOR/readings)"
   echo "offsite $(age "$BACKUP_DIR/.offsite")"
   echo "offsite-settings $(age $AGENTS/backup.json)"
-  echo "progress $(age /run/bareplane/cluster.lock /var/lib/bareplane/node-roll/journal.json)"
+  echo "progress $(age /run/bareplane/cluster.lock $JOURNAL)"
   # shellcheck disable=SC2046 # our own names
   echo "damaged $(age $(find /var/lib/bareplane/shipper /var/lib/node-logs -name '*.damaged' 2>/dev/null))"
   # shellcheck disable=SC2046 # likewise
@@ -78,10 +89,11 @@ shippers() {
 
 # The file systems that the platform writes to, and all other local disks.
 disks() {
-  {
-    df --output=pcent,ipcent,target / /var/{log,lib/{bareplane,containerd,etcd,kubelet,node-logs}} "$BACKUP_DIR"
-    df --output=pcent,ipcent,target --local --type={ext4,xfs,btrfs,zfs}
-  } 2>/dev/null | sort -uk3
+  local path paths=() usage
+  for path in / /var/{log,lib/{bareplane,containerd,etcd,kubelet,node-logs}} "$BACKUP_DIR"; do [ ! -e "$path" ] || paths+=("$path"); done
+  usage=$(df --output=pcent,ipcent,target "${paths[@]}") || return
+  # This fails if no disk has such a type.
+  { echo "$usage" && df --output=pcent,ipcent,target --local --type={ext4,xfs,btrfs,zfs} 2>/dev/null; } | sort -uk3
 }
 
 # Connects to up to four DNS pods. The kubelet may read their addresses. A refusal has crossed the network too.
@@ -104,7 +116,9 @@ hardware() {
   if [ -e $MONITOR/findings ]; then
     sed '/"check":"scrape-up"/d' $MONITOR/findings
   else
-    grep -v '^{"record":"scrape"' $readings | thresh -q --findings-only $AGENTS/bmc-limits.yaml
+    thresh -q --findings-only $AGENTS/bmc-limits.yaml $readings | sed '/"check":"scrape-up"/d'
+    # Status 1 may be that of a finding that was left out.
+    return $((PIPESTATUS[0] > 1 ? PIPESTATUS[0] : 0))
   fi
 }
 
@@ -135,7 +149,7 @@ main() {
   probe shippers shippers
   probe steps steps
   probe operation operation
-  [ ! -e /etc/bareplane/firewall.nft ] || probe firewall nft list chain inet bareplane_host input
+  probe firewall firewall
   [ "$2" = worker ] || probe components with_rates components components --host "$1" --timeout "${CONNECT_SECONDS}s"
   [ ${#LOG_SERVERS[@]} = 0 ] || probe log-servers urls $AGENTS/shipper-ca.crt "${LOG_SERVERS[@]}"
   if [[ ,$2, == *,lb,* ]]; then

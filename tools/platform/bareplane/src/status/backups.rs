@@ -13,10 +13,9 @@ const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
 pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
     let schedule = survey.platform.cluster.backup.as_ref().map_or("daily", |backup| &backup.schedule);
     let planes = survey.results(survey.platform.control_planes(), "ages", report);
-    for (host, _) in planes.iter().filter(|_| schedule != "off") {
-        let units = survey.probes.get(host, "units");
-        if units.has_result()
-            && survey.require_units(host, units, &["bareplane-backup.timer"], report)
+    let scheduled = survey.platform.control_planes().filter(|_| schedule != "off");
+    for (host, units) in survey.results(scheduled, "units", report) {
+        if survey.require_units(host, units, &["bareplane-backup.timer"], report)
             && let Some(why) = last_failure(survey, host, schedule)
         {
             report.add(

@@ -1,11 +1,12 @@
-//! Judges disks and the pod network. Their faults make many other checks fail, so they are reported first.
+//! Judges the cluster's existence, disks and the pod network. Their faults make many other checks fail, so they are
+//! reported first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use records::{Severity, Status};
 
-use super::Survey;
 use super::report::Report;
+use super::{Scope, Survey};
 use crate::abridged;
 use crate::remote::shell_line;
 
@@ -13,10 +14,26 @@ use crate::remote::shell_line;
 const WARNING_PERCENT: u8 = 85;
 const FULL_PERCENT: u8 = 98;
 
+/// Reports that no control plane has a CA, as before cluster-up.
+pub(super) fn judge_existence(survey: &Survey, report: &mut Report) {
+    let is_new = |host: &platform::Host| {
+        survey.probes.get(&host.name, "ages").is_complete()
+            && survey.age(&host.name, "ca").is_none()
+            && !survey.probes.get(&host.name, "nodes").has_result()
+    };
+    if survey.scope == Scope::Everything && survey.platform.control_planes().all(is_new) {
+        let (why, next) = (
+            "the cluster is not built: no control plane has its CA",
+            survey.args.remote.flow_line("cluster-up plan"),
+        );
+        report.add(Status::Fail, "not-built", &survey.platform.cluster.name, why, &next).severity =
+            Severity::Critical;
+    }
+}
+
 /// Reports the file systems that run out of space or inodes.
 pub(super) fn judge_disks(survey: &Survey, report: &mut Report) {
-    let reached = survey.platform.hosts.iter().filter(|host| survey.probes.is_reached(&host.name));
-    for (host, probe) in survey.results(reached, "disks", report) {
+    for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "disks", report) {
         for line in &probe.lines {
             let Some(start) = line.find('/') else { continue };
             let (figures, mount) = line.split_at(start);
@@ -46,11 +63,9 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
     }
     let mut sources: BTreeMap<BTreeSet<&str>, Vec<&str>> = BTreeMap::new();
     let mut unchecked = Vec::new();
-    for host in
-        survey.nodes().filter(|host| survey.covers(&host.name) && survey.probes.is_reached(&host.name))
-    {
+    for host in survey.reached(survey.nodes()).filter(|host| survey.covers(&host.name)) {
         let probe = survey.probes.get(&host.name, "pods");
-        unchecked.extend((probe.status != Some(0)).then_some(&host.name));
+        unchecked.extend((!probe.is_complete()).then_some(&host.name));
         // A host that is down has its own finding.
         let is_up = |node: &&str| !survey.probes.hosts.contains_key(*node) || survey.probes.is_reached(node);
         let silent = probe.lines.iter().filter_map(|line| line.strip_prefix("unreachable ")).filter(is_up);
@@ -62,7 +77,7 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
         report.add(Status::Fail, "pod-network", &abridged(&hosts), why, &next).severity = Severity::Critical;
     }
     if let Some(first) = unchecked.first() {
-        let why = survey.probes.get(first, "pods").problem();
-        report.add(Status::Warn, "pod-network-not-checked", &abridged(&unchecked), why, &next);
+        let why = survey.probes.get(first, "pods").shortfall().unwrap_or_default();
+        report.add(Status::Unknown, "pod-network-not-checked", &abridged(&unchecked), why, &next);
     }
 }

@@ -14,7 +14,7 @@ use crate::{abridged, plural};
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 
 #[derive(Deserialize)]
-struct Server {
+pub(super) struct Server {
     backend: String,
     #[serde(rename = "server")]
     name: String,
@@ -22,21 +22,27 @@ struct Server {
 }
 
 #[derive(Deserialize)]
-struct VirtualAddress {
+pub(super) struct VirtualAddress {
     vip: String,
     verdict: String,
     local: bool,
 }
 
+impl VirtualAddress {
+    pub(super) fn has_one_holder(&self) -> bool {
+        self.verdict == "one"
+    }
+}
+
 #[derive(Deserialize)]
-struct Member {
+pub(super) struct Member {
     name: Option<String>,
     healthy: Option<bool>,
     leads: Option<bool>,
 }
 
 #[derive(Deserialize)]
-struct Certificate {
+pub(super) struct Certificate {
     remaining_s: i64,
 }
 
@@ -56,6 +62,7 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     }
     let total = survey.platform.hosts.len();
     let reached = total - report.findings.len();
+    causes::judge_existence(survey, &mut report);
     causes::judge_disks(survey, &mut report);
     super::hardening::judge_firewalls(survey, &mut report);
     operation::judge(survey, &mut report);
@@ -124,7 +131,7 @@ fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
 
 fn is_standby(survey: &Survey, host: &str) -> bool {
     let addresses = survey.probes.get(host, "vip").records::<VirtualAddress>("vip");
-    !addresses.is_empty() && addresses.iter().all(|address| address.verdict == "one" && !address.local)
+    !addresses.is_empty() && addresses.iter().all(|address| address.has_one_holder() && !address.local)
 }
 
 /// Adds the problems of the virtual addresses, and says who holds them.
@@ -140,7 +147,7 @@ fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) 
     let mut holders = Vec::new();
     for (vip, views) in &views {
         let names: Vec<_> = views.iter().filter(|(_, view)| view.local).map(|(host, _)| *host).collect();
-        let problem = views.iter().find(|(_, view)| view.verdict != "one");
+        let problem = views.iter().find(|(_, view)| !view.has_one_holder());
         holders.push(match (&names[..], problem) {
             ([], None) => format!("{vip} on another machine"),
             ([], Some(_)) => format!("{vip} on no machine"),
@@ -220,14 +227,17 @@ pub(super) fn nodes(survey: &Survey) -> Report {
 pub(super) fn certificates(survey: &Survey) -> Report {
     let mut report = Report::new("certificates");
     let mut remaining = Vec::new();
+    let cluster = &survey.platform.cluster;
+    if cluster.kubelet_certificates.is_some() || cluster.certificate_renewal.is_some() {
+        survey.results(survey.nodes(), "units", &mut report);
+    }
     for (host, probe) in survey.results(survey.nodes(), "certificates", &mut report) {
         let units = survey.probes.get(host, "units");
         let is_control_plane = survey.platform.control_planes().any(|other| other.name == host);
-        if survey.platform.cluster.kubelet_certificates.is_some() && is_control_plane && units.has_result() {
+        if cluster.kubelet_certificates.is_some() && is_control_plane {
             survey.require_units(host, units, &["bareplane-approver.service"], &mut report);
         }
-        if survey.platform.cluster.certificate_renewal.is_some()
-            && units.has_result()
+        if cluster.certificate_renewal.is_some()
             && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
             && units
                 .words("bareplane-renewal.service")
@@ -243,9 +253,12 @@ pub(super) fn certificates(survey: &Survey) -> Report {
                 &next,
             );
         }
-        remaining.extend(
-            probe.records::<Certificate>("certificate").iter().map(|certificate| certificate.remaining_s),
-        );
+        let certificates = probe.records::<Certificate>("certificate");
+        if certificates.is_empty() && probe.status == Some(0) && survey.age(host, "ca").is_some() {
+            let next = survey.args.remote.flow_line("cluster-up");
+            report.not_checked(host, "cert-expiry has printed none of its certificates", &next);
+        }
+        remaining.extend(certificates.iter().map(|certificate| certificate.remaining_s));
         let on_host = |finding: Finding| Finding { target: format!("{host} {}", finding.target), ..finding };
         let findings = probe.records("finding").into_iter().map(on_host).collect();
         report.adopt(findings, |finding| match finding.check.as_str() {

@@ -11,21 +11,20 @@ use crate::remote::shell_line;
 
 pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     let (mut components, mut workloads) = (Report::new("components"), Report::new("workloads"));
-    let hosts = survey
-        .platform
-        .hosts
-        .iter()
-        .filter(|host| host.roles != [Role::Worker] && survey.probes.is_reached(&host.name));
-    let mut probes = survey.results(hosts, "components", &mut components);
+    let hosts = survey.reached(survey.platform.hosts.iter()).filter(|host| host.roles != [Role::Worker]);
+    let (outdated, current): (Vec<_>, Vec<_>) =
+        hosts.partition(|host| survey.probes.get(&host.name, "components").is_unsupported());
+    survey.results(outdated.into_iter(), "components", &mut components);
+    excuse_outdated(survey, &mut components);
+    let mut probes = survey.results(current.into_iter(), "components", &mut components);
     // If the API is away, the area says so already.
     if survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0)) {
         probes.extend(survey.cluster_result("objects", Probe::has_result, &mut workloads));
+        if survey.is_unsupported("objects") {
+            excuse_outdated(survey, &mut workloads);
+        }
     }
     let mut findings = [components.findings, workloads.findings].concat();
-    // Hosts with the commands of an earlier release keep their status.
-    for finding in findings.iter_mut().filter(|_| survey.scope == Scope::Everything) {
-        finding.status = Status::Warn;
-    }
     let mut adopted = Report::new("components");
     adopted.adopt(probes.iter().flat_map(|(_, probe)| probe.records("finding")).collect(), |finding| {
         next_command(survey, finding)
@@ -44,6 +43,13 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
         // The state of a pod is the cause of its workload's, whereas a component follows its node.
         let position = if report.area == "rollouts" { 0 } else { report.findings.len() };
         report.findings.splice(position..position, own.collect::<Vec<_>>());
+    }
+}
+
+/// Makes warnings of the findings so far: hosts with the commands of an earlier release keep their status.
+fn excuse_outdated(survey: &Survey, report: &mut Report) {
+    if survey.scope == Scope::Everything {
+        report.findings.iter_mut().for_each(|finding| finding.status = Status::Warn);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Judges the platform's protections, and notes those that a document leaves off.
 
-use platform::KubeletCertificates;
+use platform::{Host, KubeletCertificates};
 use records::{Finding, Severity, Status};
 
 use super::report::Report;
@@ -8,9 +8,13 @@ use super::{Scope, Survey};
 
 /// Reports the hosts whose firewall is installed, but not loaded.
 pub(super) fn judge_firewalls(survey: &Survey, report: &mut Report) {
-    for host in survey.platform.hosts.iter().map(|host| &host.name).filter(|host| survey.covers(host)) {
-        let probe = survey.probes.get(host, "firewall");
-        if probe.status.is_some() && !probe.lines.iter().any(|line| line.contains("policy drop")) {
+    let has_ended = |host: &&Host| survey.probes.get(&host.name, "firewall").status.is_some();
+    let hosts = survey.reached(survey.platform.hosts.iter()).filter(|host| survey.covers(&host.name));
+    let (ended, slow): (Vec<_>, Vec<_>) = hosts.partition(has_ended);
+    survey.results(slow.into_iter(), "firewall", report);
+    for host in ended.iter().map(|host| &host.name) {
+        let lines = &survey.probes.get(host, "firewall").lines;
+        if !lines.iter().any(|line| line == "absent" || line.contains("policy drop")) {
             let next = survey.args.remote.flow_line("cluster-up --part nodes");
             report.add(Status::Fail, "firewall", host, "its firewall is not in effect", &next);
         }
@@ -28,11 +32,27 @@ pub(super) fn judge_tls(survey: &Survey, report: &mut Report) {
         let (target, fix) =
             ("the applications' certificate".into(), Some("replace the files that tls names".into()));
         report.adopt(vec![Finding { target, fix, ..finding }], |_| next.clone());
-    } else if survey.scope == Scope::Everything
-        && survey.platform.tls.is_some()
-        && !probes.iter().any(|(_, probe)| probe.has_result())
+    }
+    if survey.platform.tls.is_none()
+        || probes.is_empty()
+        || probes.iter().any(|(_, probe)| probe.is_complete())
     {
-        report.add(Status::Warn, "tls-not-checked", "tls", "no worker has presented the certificate", &next);
+        return;
+    }
+    let finding = report.add(
+        Status::Unknown,
+        "tls-not-checked",
+        "tls",
+        "no worker has presented the certificate",
+        &next,
+    );
+    if survey.platform.tls_endpoints().is_empty() {
+        // No port serves it, so there is nothing to check.
+        finding.status = Status::Warn;
+    }
+    if survey.scope != Scope::Everything {
+        // A dead ingress has its own alarm. This only keeps the certificate's problem open.
+        finding.severity = Severity::Info;
     }
 }
 

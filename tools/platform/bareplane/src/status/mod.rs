@@ -1,8 +1,8 @@
 //! Checks all areas of the platform in parallel, within a deadline.
 //!
-//! `probes` runs the other commands, on the hosts and locally. `cluster`, `services` and their siblings turn
-//! the output into a `Report` for each area, and `render` prints the reports. `monitor` does the same on one host, and
-//! sends what `problems` makes of the reports to Zabbix.
+//! `probes` runs the other commands, on the hosts and locally, and `output` validates what they print. `cluster`,
+//! `services` and their siblings turn that into a `Report` for each area, and `render` prints the reports.
+//! `monitor` does the same on one host, and sends what `problems` makes of the reports to Zabbix.
 
 mod backups;
 mod causes;
@@ -11,6 +11,7 @@ mod components;
 mod hardening;
 pub(crate) mod monitor;
 mod operation;
+mod output;
 mod probes;
 mod problems;
 mod redundancy;
@@ -99,5 +100,9 @@ pub(crate) fn run(args: &StatusArgs, format: Format, out: &mut Out) -> Result {
     let probes = Probes::run(args, &platform, timeout.saturating_sub(started_at.elapsed()))?;
     let reports = Survey { args, platform: &platform, probes: &probes, scope: Scope::Everything }.reports();
     render::print(&platform.cluster.name, &reports, format, out)?;
-    Ok(Answer::from(reports.iter().all(|report| !matches!(report.status(), Status::Fail | Status::Unknown))))
+    Ok(Answer::from(is_healthy(&reports)))
+}
+
+fn is_healthy(reports: &[Report]) -> bool {
+    reports.iter().all(|report| !matches!(report.status(), Status::Fail | Status::Unknown))
 }

@@ -8,7 +8,7 @@ use std::{fs, path::Path};
 use cli::{Answer, Context, Error, Input, Out, Result};
 use platform::{Host, Platform, Role};
 use process::{ProcessExit, RunOptions};
-use records::Finding;
+use records::{Finding, Severity};
 use serde_json::{Value, json};
 
 use super::operation::Operation;
@@ -63,7 +63,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     let survey = |scope| Survey { args, platform, probes, scope };
     let [own, cluster] = [Scope::Host(&name), Scope::Cluster(&name)].map(|scope| {
         let mut reports = survey(scope).reports();
-        drop_machine_alarms(&mut reports, &probes.get(&name, "machine-limits").records("finding"));
+        drop_machine_alarms(&mut reports, &name, &probes.get(&name, "machine-limits").records("finding"));
         reports
     });
     let operation = Operation::seen_by(&survey(Scope::Host(&name)), &name);
@@ -116,14 +116,19 @@ fn reports_for_cluster(platform: &Platform, host: &Host) -> bool {
 }
 
 /// Keeps of the hardware only what follows from `monitoring.limits`. The template `Bareplane machine` has the rest.
-fn drop_machine_alarms(reports: &mut [Report], by_machine: &[Finding]) {
+fn drop_machine_alarms(reports: &mut [Report], poller: &str, by_machine: &[Finding]) {
     let is_same = |left: &Finding, right: &Finding| {
         (&left.target, &left.check, left.status) == (&right.target, &right.check, right.status)
     };
     for report in reports.iter_mut().filter(|report| report.area == "hardware") {
-        report.findings.retain(|finding| {
+        report.findings.retain_mut(|finding| {
+            if finding.check == "hardware-not-checked" && finding.target == poller {
+                // It raises no alarm, but keeps the open ones from ending.
+                finding.severity = Severity::Info;
+                return true;
+            }
             finding.tool == "thresh"
-                && finding.check != "part-present"
+                && !["part-present", "nothing-checked"].contains(&finding.check.as_str())
                 && !by_machine.iter().any(|other| is_same(finding, other))
         });
     }

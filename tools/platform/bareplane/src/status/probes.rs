@@ -12,11 +12,11 @@ use process::{ProcessExit, RunOptions};
 use quoting::shell_word;
 use serde::de::DeserializeOwned;
 
-use super::StatusArgs;
+use super::{StatusArgs, output};
 use crate::catalog;
 use crate::remote::{HostResult, shell_line};
 
-const SCRIPT: &str = include_str!("../../templates/probes.sh");
+pub(super) const SCRIPT: &str = include_str!("../../templates/probes.sh");
 /// The time that is kept for ending the checks and printing.
 const CLOSING_TIME: Duration = Duration::from_millis(300);
 /// The number of control planes that check the whole cluster, so that any one may be down.
@@ -47,10 +47,18 @@ pub(super) struct Probe {
     pub(super) lines: Vec<String>,
     /// The exit status; `None` if it had not ended by the deadline.
     pub(super) status: Option<i32>,
+    /// The reason why the output is not the complete result, although the check has ended.
+    pub(super) defect: Option<String>,
 }
 
 impl Probe {
-    /// Returns the records of one type.
+    /// Returns the output of the check with this name, and notes its defect.
+    pub(super) fn validated(self, name: &str) -> Self {
+        let defect = if self.status.is_some() { output::defect(name, &self) } else { None };
+        Self { defect: self.defect.or(defect), ..self }
+    }
+
+    /// Returns the records of one type. One that cannot be read is a `defect`.
     pub(super) fn records<T: DeserializeOwned>(&self, kind: &str) -> Vec<T> {
         let prefix = format!("{{\"record\":\"{kind}\"");
         self.lines
@@ -63,6 +71,21 @@ impl Probe {
     /// Whether the check came to a result, good or bad.
     pub(super) fn has_result(&self) -> bool {
         matches!(self.status, Some(0 | 1))
+    }
+
+    /// Whether the check ended without an error, and all its output can be read.
+    pub(super) fn is_complete(&self) -> bool {
+        self.has_result() && self.defect.is_none()
+    }
+
+    /// Whether the host lacks the command, or has one of a release without this check.
+    pub(super) fn is_unsupported(&self) -> bool {
+        self.status == Some(127) || self.status == Some(2) && self.problem().contains("reading arguments")
+    }
+
+    /// Returns why the check has no result, or no complete one.
+    pub(super) fn shortfall(&self) -> Option<String> {
+        if self.has_result() { self.defect.clone() } else { Some(self.problem()) }
     }
 
     /// Returns why the check has no result.
@@ -98,13 +121,19 @@ pub(super) struct HostProbes {
 impl From<&HostResult> for HostProbes {
     fn from(result: &HostResult) -> Self {
         let mut probes: BTreeMap<String, Probe> = BTreeMap::new();
+        let mut unfinished_lines: BTreeMap<&str, String> = BTreeMap::new();
         for (name, line) in
             result.stdout.iter().flat_map(|output| output.lines()).filter_map(|line| line.split_once('\t'))
         {
+            if let Some(name) = name.strip_suffix('+') {
+                unfinished_lines.entry(name).or_default().push_str(line);
+                continue;
+            }
+            let line = unfinished_lines.remove(name).unwrap_or_default() + line;
             let probe = probes.entry(name.to_owned()).or_default();
             match line.strip_prefix("exit ").and_then(|status| status.parse().ok()) {
                 Some(status) => probe.status = Some(status),
-                None => probe.lines.push(line.to_owned()),
+                None => probe.lines.push(line),
             }
         }
         let failure = match probes.get("login") {
@@ -115,7 +144,8 @@ impl From<&HostResult> for HostProbes {
             }
             None => Some(result.failure().unwrap_or_else(|| "it does not run bash".to_owned())),
         };
-        Self { failure, probes }
+        let validate = |(name, probe): (String, Probe)| (name.clone(), probe.validated(&name));
+        Self { failure, probes: probes.into_iter().map(validate).collect() }
     }
 }
 
@@ -127,7 +157,7 @@ pub(super) struct Probes {
     pub(super) local: Vec<(&'static str, Probe)>,
 }
 
-static MISSING: Probe = Probe { lines: Vec::new(), status: None };
+static MISSING: Probe = Probe { lines: Vec::new(), status: None, defect: None };
 
 impl Probes {
     pub(super) fn run(args: &StatusArgs, platform: &Platform, timeout: Duration) -> Result<Self> {
@@ -244,7 +274,7 @@ pub(super) fn reads_bmcs(platform: &Platform) -> bool {
         && bmcs.any(|bmc| bmc.password.is_some() || platform.logins.contains_key("bmc"))
 }
 
-fn local_commands(
+pub(super) fn local_commands(
     args: &StatusArgs,
     platform: &Platform,
     timeout: Duration,
@@ -297,16 +327,23 @@ fn run_local(area: &str, argv: Vec<OsString>, timeout: Duration) -> Probe {
         // The status reports failed scrapes itself.
         let is_reading = |line: &&String| line.starts_with('{') && !line.starts_with(r#"{"record":"scrape""#);
         let metrics: String = probe.lines.iter().filter(is_reading).map(|line| format!("{line}\n")).collect();
-        probe.lines.extend(judge_readings(&metrics).lines);
+        if !metrics.is_empty() {
+            let verdict = judge_readings(&metrics).validated("limits");
+            probe.defect = probe.defect.or(verdict.shortfall());
+            probe.lines.extend(verdict.lines);
+        }
     }
-    probe
+    probe.validated(area)
 }
 
 /// Checks metrics against the limits that their machines report.
 fn judge_readings(metrics: &str) -> Probe {
     let file =
         tempfile::NamedTempFile::new().and_then(|file| std::fs::write(&file, MACHINE_LIMITS).map(|()| file));
-    let Some(limits) = file.ok().filter(|_| !metrics.is_empty()) else { return Probe::default() };
+    let limits = match file {
+        Ok(limits) => limits,
+        Err(error) => return failed_start(format!("writing a temporary file: {error}")),
+    };
     run_command(
         vec!["thresh".into(), "-q".into(), "--findings-only".into(), limits.path().into()],
         metrics.into(),
@@ -325,11 +362,16 @@ fn run_command(mut argv: Vec<OsString>, input: Vec<u8>, timeout: Duration) -> Pr
             let text =
                 [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             let status = if let ProcessExit::Code(status) = output.exit { Some(status) } else { None };
-            Probe { lines: text.iter().flat_map(|text| text.lines()).map(str::to_owned).collect(), status }
+            let lines = text.iter().flat_map(|text| text.lines()).map(str::to_owned).collect();
+            Probe { lines, status, defect: output.is_truncated.then(|| "too much output".to_owned()) }
         }
         Err(error) => {
             let hint = error.hint_text().map(|hint| format!("; {hint}")).unwrap_or_default();
-            Probe { lines: vec![format!("{error}{hint}")], status: Some(2) }
+            failed_start(format!("{error}{hint}"))
         }
     }
+}
+
+fn failed_start(message: String) -> Probe {
+    Probe { lines: vec![message], status: Some(2), defect: None }
 }

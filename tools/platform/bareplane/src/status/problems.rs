@@ -63,6 +63,8 @@ impl Problem<'_> {
             // Every host has one when the log server returns.
             "backlog" if self.is_urgent() => (3, "4m"),
             _ if self.is_urgent() => (2, "150s"),
+            // Any restart of a component or outage of the API brings these along.
+            "component" | "pod-network-not-checked" => (12, "15m"),
             _ if self.finding.status == Status::Unknown => (3, "4m"),
             _ => (12, "15m"),
         }

@@ -2,16 +2,23 @@
 
 use records::{Finding, Severity};
 
-use super::Survey;
 use super::cluster::kubectl;
 use super::probes::Probe;
 use super::report::Report;
+use super::{Scope, Survey};
 use crate::remote::shell_line;
 
-/// Returns a note for each single point of failure, or one that says why they are unknown.
-pub(super) fn notes(survey: &Survey) -> Vec<Finding> {
+/// Adds a note for each single point of failure. Only `status` looks for them.
+pub(super) fn judge(survey: &Survey, area: &mut Report) {
+    if survey.scope != Scope::Everything {
+        return;
+    }
     let mut report = Report::new("redundancy");
-    if let Some((_, probe)) = survey.cluster_result("redundancy", Probe::has_result, &mut report) {
+    let result = survey.cluster_result("redundancy", Probe::has_result, &mut report);
+    if !survey.is_unsupported("redundancy") {
+        area.findings.append(&mut report.findings);
+    }
+    if let Some((_, probe)) = result {
         report.adopt(probe.records("finding"), |finding| match finding.target.split_once('/') {
             Some((namespace, object))
                 if finding.check == "replicas-on-one-node" && object.starts_with("deployment/") =>
@@ -24,5 +31,5 @@ pub(super) fn notes(survey: &Survey) -> Vec<Finding> {
         });
     }
     let note = |finding| Finding { status: records::Status::Warn, severity: Severity::Info, ..finding };
-    report.findings.into_iter().map(note).collect()
+    area.notes.extend(report.findings.into_iter().map(note));
 }

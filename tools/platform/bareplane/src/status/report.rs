@@ -75,6 +75,13 @@ impl Report {
         self.add(Status::Unknown, &check, target, reason, next);
     }
 
+    /// Adds a finding unless a check on this machine has a complete result.
+    pub(super) fn require_result(&mut self, target: &str, probe: &Probe, next: &str) {
+        if let Some(reason) = probe.shortfall() {
+            self.not_checked(target, &reason, next);
+        }
+    }
+
     /// Adds the problems that another command has found. `next` gives the command for a finding.
     pub(super) fn adopt(&mut self, findings: Vec<Finding>, next: impl Fn(&Finding) -> String) {
         for finding in findings.into_iter().filter(|finding| rank(finding.status) < rank(Status::Pass)) {
@@ -100,6 +107,13 @@ impl Survey<'_> {
         hosts.into_iter().map(|host| (host, self.probes.get(host, name))).collect()
     }
 
+    /// Whether all control planes that were asked for a check of the whole cluster have commands that lack it.
+    pub(super) fn is_unsupported(&self, name: &str) -> bool {
+        self.observations(name)
+            .iter()
+            .all(|(host, probe)| probe.is_unsupported() || !self.probes.is_reached(host))
+    }
+
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Host> {
         self.platform
             .hosts
@@ -118,14 +132,22 @@ impl Survey<'_> {
 
     /// Returns the command that may give a check the chance to run.
     fn retry_line(&self, probe: &Probe) -> String {
-        if probe.status == Some(127) || probe.problem().contains("reading arguments") {
+        if probe.is_unsupported() {
             return self.args.remote.flow_line("cluster-up");
         }
         let seconds = self.args.timeout.map_or(0, |timeout| timeout.as_secs()).saturating_mul(2).max(20);
         self.args.remote.flow_line(&format!("bareplane status --timeout {seconds}s"))
     }
 
-    /// Returns the hosts whose check has a result. The others become findings, one for each reason.
+    /// Returns the hosts that have run their checks. The area `hosts` reports the others.
+    pub(super) fn reached<'a>(
+        &self,
+        hosts: impl Iterator<Item = &'a Host>,
+    ) -> impl Iterator<Item = &'a Host> {
+        hosts.filter(|host| self.probes.is_reached(&host.name))
+    }
+
+    /// Returns the hosts whose check has a result. Those without a complete one become findings, one for each reason.
     pub(super) fn results<'a>(
         &'a self,
         hosts: impl Iterator<Item = &'a Host>,
@@ -138,13 +160,10 @@ impl Survey<'_> {
             let probe = self.probes.get(host, name);
             if probe.has_result() {
                 results.push((host, probe));
-                continue;
             }
-            let reason = if self.probes.is_reached(host) {
-                probe.problem()
-            } else {
-                "the host was not reached".to_owned()
-            };
+            let Some(reason) = probe.shortfall() else { continue };
+            let reason =
+                if self.probes.is_reached(host) { reason } else { "the host was not reached".to_owned() };
             match missing.iter_mut().find(|(known, ..)| *known == reason) {
                 Some((_, names, _)) => names.push(host),
                 None => missing.push((reason, vec![host], probe)),
@@ -164,7 +183,8 @@ impl Survey<'_> {
         results
     }
 
-    /// Returns the first result of a check of the whole cluster that `is_usable` accepts, or adds a finding.
+    /// Returns the best result of a check of the whole cluster that `is_usable` accepts. Adds a finding unless that is
+    /// complete.
     pub(super) fn cluster_result(
         &self,
         name: &str,
@@ -172,9 +192,13 @@ impl Survey<'_> {
         report: &mut Report,
     ) -> Option<(&str, &Probe)> {
         let probes = self.observations(name);
-        let result = probes.iter().find(|(_, probe)| is_usable(probe)).copied();
+        let usable = probes.iter().copied().filter(|(_, probe)| is_usable(probe));
+        let result = usable.min_by_key(|(_, probe)| probe.defect.is_some());
+        let cluster = &self.platform.cluster.name;
+        if let Some((_, probe @ Probe { defect: Some(defect), .. })) = result {
+            report.not_checked(cluster, defect, &self.retry_line(probe));
+        }
         if result.is_none() {
-            let cluster = &self.platform.cluster.name;
             match probes.iter().find(|(host, _)| self.probes.is_reached(host)) {
                 Some((_, probe)) => report.not_checked(cluster, &probe.problem(), &self.retry_line(probe)),
                 None => report.not_checked(
@@ -195,6 +219,10 @@ impl Survey<'_> {
         units: &[&str],
         report: &mut Report,
     ) -> bool {
+        // `results` has reported that the states are unknown.
+        if states.status != Some(0) {
+            return false;
+        }
         let mut all_run = true;
         for unit in units {
             let state = states.words(unit).first().copied().unwrap_or("unknown");

@@ -18,9 +18,9 @@ use crate::{abridged, plural};
 const LOSS_REPORT_TIME: Duration = Duration::from_hours(24);
 
 #[derive(Deserialize)]
-struct Scrape {
+pub(super) struct Scrape {
     target: String,
-    complete: bool,
+    pub(super) complete: bool,
     why: Option<String>,
 }
 
@@ -31,7 +31,7 @@ struct Heartbeat {
 }
 
 #[derive(Deserialize)]
-struct Lag {
+pub(super) struct Lag {
     group: String,
     topic: String,
     #[serde(rename = "lag")]
@@ -51,6 +51,7 @@ pub(super) fn hardware(survey: &Survey) -> Report {
     let (probes, next): (Vec<_>, _) = if let Some(poller) = survey.platform.bmc_poller() {
         let next = survey.ssh(&poller.name, "journalctl -u bareplane-hardware -n 20");
         let results = survey.results([poller].into_iter(), "hardware", &mut report);
+        survey.results([poller].into_iter(), "ages", &mut report);
         match survey.age(&poller.name, "readings").filter(|age| *age > MAX_AGE) {
             Some(age) => {
                 report.not_checked(
@@ -66,17 +67,20 @@ pub(super) fn hardware(survey: &Survey) -> Report {
         }
         (results.into_iter().map(|(_, probe)| probe).collect(), next)
     } else if reads_bmcs(survey.platform) {
-        (survey.probes.local("hardware").collect(), with_platform(survey, "redfish-metrics --format text"))
+        let next = with_platform(survey, "redfish-metrics --format text");
+        for probe in survey.probes.local("hardware") {
+            // If no BMC responds, the scrapes say why.
+            if probe.has_result() || probe.status.is_none() || probe.records::<Scrape>("scrape").is_empty() {
+                report.require_result("BMCs", probe, &next);
+            }
+        }
+        (survey.probes.local("hardware").collect(), next)
     } else {
         return Report::absent("hardware", if total == 0 { "BMCs" } else { "login for the BMCs" });
     };
     let mut complete = 0;
-    for probe in probes {
-        let scrapes = probe.records::<Scrape>("scrape");
-        if scrapes.is_empty() && !probe.has_result() {
-            report.not_checked("BMCs", &probe.problem(), &next);
-        }
-        for scrape in scrapes {
+    for probe in &probes {
+        for scrape in probe.records::<Scrape>("scrape") {
             complete += usize::from(scrape.complete);
             if !scrape.complete {
                 report.not_checked(
@@ -88,6 +92,13 @@ pub(super) fn hardware(survey: &Survey) -> Report {
         }
         report.adopt(probe.records("finding"), |_| with_platform(survey, "redfish-metrics --format text"));
     }
+    if complete < total && !probes.is_empty() && !report.findings.iter().any(Finding::is_failing) {
+        report.not_checked(
+            "BMCs",
+            &format!("there is no reading of {}", plural(total - complete, "BMC")),
+            &next,
+        );
+    }
     report.with_summary(format!("{complete} of {} read", plural(total, "BMC")))
 }
 
@@ -98,6 +109,9 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     let mut report = Report::new("monitoring");
     let mut reporting = 0;
     survey.probes.local("monitoring").for_each(|probe| judge_recipients(survey, probe, &mut report));
+    if survey.scope == Scope::Everything {
+        survey.results(survey.platform.hosts.iter(), "ages", &mut report);
+    }
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
         if !survey.require_units(
             host,
@@ -105,6 +119,7 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
             &["zabbix-agent.service", "bareplane-checks.timer"],
             &mut report,
         ) || survey.scope != Scope::Everything
+            || !survey.probes.get(host, "ages").is_complete()
         {
             continue;
         }
@@ -146,18 +161,21 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
 fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
     let next = survey.args.remote.flow_line("cluster-up apply --part monitoring --test-alarm");
     if probe.has_result() {
-        let warning = |finding: Finding| Finding { status: finding.status.min(Status::Warn), ..finding };
-        report.adopt(probe.records("finding").into_iter().map(warning).collect(), |_| next.clone());
+        let soften = |finding: Finding| match finding.status {
+            Status::Fail => Finding { status: Status::Warn, ..finding },
+            _ => finding,
+        };
+        report.adopt(probe.records("finding").into_iter().map(soften).collect(), |_| next.clone());
+    }
+    let Some(reason) = probe.shortfall() else { return };
+    let next = with_platform(survey, "zbx-sync notify check");
+    let finding = report.add(Status::Unknown, "recipients-not-checked", "zabbix", reason, &next);
+    // Zabbix's login is not at hand everywhere that the status is. The check is then not for this machine.
+    let secret = survey.platform.logins.get("zabbix").and_then(|login| login.secret()?.parse().ok());
+    if probe.status != Some(2) || secret.is_some_and(|secret| cli::read_secret(&secret).is_ok()) {
         return;
     }
-    report.add(
-        Status::Warn,
-        "recipients-not-checked",
-        "zabbix",
-        probe.problem(),
-        &with_platform(survey, "zbx-sync notify check"),
-    );
-    // Zabbix's login is not at hand everywhere that the status is.
+    finding.status = Status::Warn;
     if survey.platform.monitoring.as_ref().is_some_and(|monitoring| monitoring.notify.is_some()) {
         report
             .notes
@@ -167,10 +185,10 @@ fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
 
 pub(super) fn logs(survey: &Survey) -> Report {
     let mut report = Report::new("logs");
-    survey
-        .platform
-        .hosts
-        .iter()
+    let hosts = || survey.reached(survey.platform.hosts.iter());
+    survey.results(hosts(), "ages", &mut report);
+    survey.results(hosts(), "shippers", &mut report);
+    hosts()
         .filter(|host| survey.covers(&host.name))
         .for_each(|host| judge_shippers(survey, &host.name, &mut report));
     if survey.platform.logging.is_none() {
@@ -217,14 +235,14 @@ pub(super) fn logs(survey: &Survey) -> Report {
         return report;
     };
     let index = survey.platform.log_stream("journal");
-    if !search.has_result() {
+    if !search.is_complete() {
         let next = with_platform(survey, &format!("es-query --index {index} --since 5m"));
         if search.status == Some(3) {
             // It comes before the backlogs that it causes.
             report.add(Status::Fail, "log-server", "elasticsearch", search.problem(), &next);
             report.findings.rotate_right(1);
         } else {
-            report.not_checked(&index, &search.problem(), &next);
+            report.require_result(&index, search, &next);
         }
         return report.with_summary("arrival not checked");
     }
@@ -356,11 +374,10 @@ pub(super) fn kafka(survey: &Survey) -> Report {
         let findings = probe.records::<records::Finding>("finding");
         let is_explained = !lost.is_empty() || findings.iter().any(records::Finding::is_failing);
         report.adopt(findings, |_| next.clone());
-        match probe.status {
-            Some(1) if !is_explained => _ = report.add(Status::Fail, "lag", target, probe.problem(), &next),
-            Some(0 | 1) => {}
-            _ => report.not_checked(target, &probe.problem(), &next),
+        if probe.status == Some(1) && !is_explained {
+            report.add(Status::Fail, "lag", target, probe.problem(), &next);
         }
+        report.require_result(target, probe, &next);
         for lag in lags {
             if let Some(age) = lag.newest_age_ms.filter(|_| lag.topic != format!("{}.parts", lag.group)) {
                 age_by_topic.entry(lag.topic).and_modify(|newest| *newest = age.min(*newest)).or_insert(age);

@@ -1,4 +1,4 @@
-//! Judges the user's own URLs and the steps of pipelines. Each is an area only where there are any.
+//! Judges the user's own URLs and the steps of pipelines. Each is an area only where there may be any.
 
 use records::Status;
 
@@ -31,8 +31,7 @@ pub(super) fn urls(survey: &Survey) -> Option<Report> {
 /// Judges the steps that run under systemd. On Kubernetes they are workloads.
 pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
     let (mut report, mut total) = (Report::new("pipelines"), 0);
-    for host in survey.platform.hosts.iter().map(|host| &host.name).filter(|host| survey.covers(host)) {
-        let probe = survey.probes.get(host, "steps");
+    for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "steps", &mut report) {
         let number = |text: &str| text.parse::<u64>().unwrap_or_default();
         let uptime = number(&probe.words("uptime").concat());
         for line in &probe.lines {
@@ -61,6 +60,9 @@ pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
             report.add(Status::Fail, "step", &format!("step {step} of {pipeline}"), why, &next);
         }
     }
-    let healthy = total - report.findings.len();
-    (total > 0).then(|| report.with_summary(format!("{healthy} of {} healthy", plural(total, "step"))))
+    if total == 0 {
+        return (!report.findings.is_empty()).then_some(report);
+    }
+    let healthy = total - report.findings.iter().filter(|finding| finding.check == "step").count();
+    Some(report.with_summary(format!("{healthy} of {} healthy", plural(total, "step"))))
 }

@@ -1,5 +1,7 @@
 //! Judges made-up output of the probes. `tests/e2e/platform` runs the real ones.
 
+mod faults;
+
 use clap::Parser;
 
 use super::probes::{HostProbes, Probe};
@@ -7,8 +9,8 @@ use super::*;
 use crate::remote::HostResult;
 
 const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
-const UNITS: &str = "units\thaproxy.service active success\nunits\tkeepalived.service active success\n\
-    units\tbareplane-backup.timer active success\nunits\texit 0\n";
+const UNITS: &str = "units\thaproxy.service active success loaded\nunits\tkeepalived.service active success loaded\n\
+    units\tbareplane-backup.timer active success loaded\nunits\texit 0\n";
 
 #[derive(Parser)]
 struct Args {
@@ -81,7 +83,8 @@ fn server_that_both_balancers_miss_is_one_finding() {
 
 #[test]
 fn newest_backup_of_any_control_plane_counts() {
-    let backup = |days: u64| format!("{UNITS}etcd\texit 0\nages\tbackup {}\nages\texit 0\n", days * 86400);
+    let etcd = "etcd\t{\"record\":\"etcd-member\"}\netcd\texit 0\n";
+    let backup = |days: u64| format!("{UNITS}{etcd}ages\tbackup {}\nages\texit 0\n", days * 86400);
     let judge =
         |days| judge("etcd", &[("cp1", &backup(9)), ("cp2", &backup(days)), ("cp3", &backup(9))], Vec::new());
     assert_eq!(judge(1).status(), Status::Pass);
@@ -91,8 +94,11 @@ fn newest_backup_of_any_control_plane_counts() {
 #[test]
 fn group_that_lost_messages_fails() {
     let line = r#"{"record":"lag","group":"billing","topic":"orders","lag":7,"state":"expired"}"#;
-    let report =
-        judge("kafka", &[], vec![("kafka", Probe { lines: vec![line.to_owned()], status: Some(1) })]);
+    let report = judge(
+        "kafka",
+        &[],
+        vec![("kafka", Probe { lines: vec![line.to_owned()], status: Some(1), defect: None })],
+    );
     assert_eq!(problems(&report), ["offsets billing"]);
 }
 
@@ -121,7 +127,7 @@ fn lost_logs_are_reported_for_a_day_and_a_full_spool_while_it_lasts() {
     let judge = |now: u64, is_full: u8| {
         let output = format!(
             "shippers\tlog_tail_last_loss_bytes 700\nshippers\tlog_tail_last_loss_timestamp_seconds 1000\n\
-             shippers\tjournal_tail_spool_full {is_full}\nshippers\tnow {now}\nshippers\texit 0\n"
+             shippers\tjournal_tail_spool_full {is_full}\nshippers\tnow {now}\nshippers\texit 0\nages\texit 0\n"
         );
         judge("logs", &[("w1", &output)], Vec::new())
     };
@@ -168,14 +174,14 @@ fn a_single_point_of_failure_is_a_note_with_a_command() {
 
 #[test]
 fn hosts_with_an_older_cluster_verify_keep_their_status() {
-    let output = "workloads\texit 0\napplications\texit 0\nredundancy\tinvalid value\nredundancy\texit 2\n";
+    let output = "workloads\texit 0\napplications\texit 0\nredundancy\tcluster-verify: reading arguments: invalid value\nredundancy\texit 2\n";
     let report = judge("rollouts", &[("cp1", output)], Vec::new());
     assert_eq!((report.status(), &*report.notes[0].check), (Status::Pass, "redundancy-not-checked"));
 }
 
 #[test]
 fn a_document_without_protections_gets_one_note() {
-    let output = "workloads\texit 0\napplications\texit 0\n";
+    let output = "workloads\texit 0\napplications\texit 0\nredundancy\texit 0\n";
     let report = judge("rollouts", &[("cp1", output)], Vec::new());
     let notes: Vec<_> = report.notes.iter().filter(|note| note.check == "not-hardened").collect();
     assert_eq!((report.status(), notes.len()), (Status::Pass, 1));

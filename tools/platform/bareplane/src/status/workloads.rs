@@ -15,16 +15,10 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
     else {
         return report;
     };
-    report.notes = super::redundancy::notes(survey);
+    super::redundancy::judge(survey, &mut report);
     report.notes.extend(super::hardening::note(survey));
-    // Most clusters have no Argo CD.
-    let is_complete = |probe: &Probe| {
-        probe.status == Some(0)
-            || probe.lines.iter().any(|line| line.contains("doesn't have a resource type"))
-    };
-
     let applications =
-        survey.cluster_result("applications", is_complete, &mut report).map(|(_, probe)| probe);
+        survey.cluster_result("applications", Probe::has_result, &mut report).map(|(_, probe)| probe);
     // A node that is down is one problem, and not one for each daemon set.
     let unready_nodes = match survey.scope {
         Scope::Cluster(host) => survey
