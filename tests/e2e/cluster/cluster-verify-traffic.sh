@@ -44,6 +44,7 @@ within 90 has_no_objects
 proved "after kill -9, the cluster removes everything at the job's deadline"
 
 add_cluster_setting 'image_repository: 127.0.0.1:1/none'
-expect 0 flow cluster-up --part verify platform.yaml
+expect 1 flow cluster-up --part verify platform.yaml
+assert_records 'any(.check == "traffic-not-checked" and .status == "unknown")'
 assert_stderr 'traffic is not checked from cp1, w1, w2: 127.0.0.1:1/none/busybox:.* cannot be pulled'
-proved "a site without the image gets a warning that names it"
+proved "a site without the image does not pass, and gets a message that names it"

@@ -34,7 +34,7 @@ proved "every host's agent and checks reach Zabbix, and so does the BMC; values 
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
 # status_has FILTER. It ignores notes, and warnings about this machine: a nearly full disk, and load that delays requests.
-status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not) and (.status != \"warn\" or (.target | contains(\" on \") | not)))) as \$findings | length >= 10 and ($1)"; }
+status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not) and (.status == \"fail\" or (.target | contains(\" on \") | not)))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
 has_mail "$WORK/mail" '^Problem: Test' || fail "no test message has arrived"

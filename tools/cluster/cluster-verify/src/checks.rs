@@ -76,6 +76,11 @@ pub(crate) fn failure(check: &'static str, target: &str, why: impl Into<String>)
     Finding { status: Status::Fail, severity: Severity::High, ..warning(check, target, why) }
 }
 
+/// Returns the finding for a component that did not respond, so that nothing is known of it.
+pub(crate) fn no_response(target: &str, why: String) -> Finding {
+    Finding { status: Status::Unknown, ..warning("component", target, why) }
+}
+
 /// Whether the host should be a node. An etcd-only host does not register a kubelet.
 fn is_node_host(host: &Host) -> bool {
     host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)

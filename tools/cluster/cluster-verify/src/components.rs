@@ -10,7 +10,7 @@ use kubernetes::{Client, Config};
 use platform::{Flags, Host, Role};
 use records::Finding;
 
-use crate::checks::warning;
+use crate::checks::{no_response, warning};
 use crate::rates::Limit::{Failures, PerMinute, Slower};
 use crate::rates::{RateRule, Rates, samples};
 
@@ -176,7 +176,7 @@ impl Survey<'_> {
         Instant::now() + *self.args.timeout
     }
 
-    /// Returns the component's name in findings and the first page, or warns of the first error.
+    /// Returns the component's name in findings and the first page, or reports the first error.
     fn first_response(
         &mut self,
         component: &str,
@@ -185,7 +185,7 @@ impl Survey<'_> {
         let target = format!("{component} on {}", self.host.name);
         let page = attempts.next()?.or_else(|error| attempts.find_map(Result::ok).ok_or(error));
         let page = page.map_err(|error| {
-            self.findings.push(warning("component", &target, format!("it does not respond: {error}")));
+            self.findings.push(no_response(&target, format!("it does not respond: {error}")));
         });
         Some((target, page.ok()?))
     }

@@ -9,7 +9,7 @@ use cli::Context;
 use kubernetes::{Client, Node};
 use records::Finding;
 
-use crate::checks::{failure, warning};
+use crate::checks::{failure, no_response, warning};
 use crate::components::CLIENT_ERRORS;
 use crate::rates::Limit::{PerMinute, Slower};
 use crate::rates::{RateRule, Rates, samples};
@@ -55,11 +55,10 @@ pub(crate) fn check(client: &Client, rates: &mut Rates, deadline: Instant) -> cl
         let (rates, findings) = &mut *shared.lock().unwrap_or_else(PoisonError::into_inner);
         match page {
             Ok(page) => findings.extend([rates.judge(&target, &page, RULES), check_volumes(&page)].concat()),
-            Err(error) => findings.push(warning(
-                "component",
-                &target,
-                format!("it does not respond to the API server: {error}"),
-            )),
+            Err(error) => {
+                findings
+                    .push(no_response(&target, format!("it does not respond to the API server: {error}")));
+            }
         }
     };
     thread::scope(|scope| {

@@ -67,7 +67,8 @@
 //! # Rates
 //!
 //! With `--state`, kubelets and `components` compare counters with those of up to five
-//! minutes ago, so run them every minute. Both print only problems. They warn if more than
+//! minutes ago, so run them every minute. Both print only problems. A component that does not respond is
+//! unknown. They warn if more than
 //! 1 % of the requests of the API server, etcd or a component's API client fail, or of the
 //! attempts to schedule; or if more than 1 % of these take longer than:
 //!
@@ -97,7 +98,7 @@
 //! kill, the cluster removes them within five minutes. `--timeout` limits each request.
 //! Their image is `busybox:1.37.0`, from Docker Hub, its entry in `cluster.registry_mirrors`,
 //! or below `cluster.image_repository`. A node that cannot pull or schedule it gets the
-//! warning `traffic-not-checked`. Network policies in kube-system must allow the pods
+//! finding `traffic-not-checked`, which is unknown. Network policies in kube-system must allow the pods
 //! with the label `bareplane-verify`.
 //!
 //! # Exit status
@@ -251,7 +252,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let retry_reason = match &round_result {
             Ok(findings) => findings
                 .iter()
-                .find(|finding| finding.is_failing())
+                // The check has waited for its pods, and no image appears by waiting longer.
+                .find(|finding| finding.is_failing() && finding.check != traffic::NOT_CHECKED)
                 .map(|finding| format!("{}: {}", finding.target, finding.check)),
             Err(error) => (error.kind() == FaultKind::Unavailable).then(|| error.to_string()),
         };

@@ -28,7 +28,8 @@ const MAX_ROUNDS: u32 = 4;
 
 const START_RULE: Rule = rule("pod-start", Severity::Critical, "a pod must start on every ready node")
     .fix("kubectl -n kube-system get events, and the network plugin's pod on this node");
-const NOT_CHECKED_RULE: Rule = rule("traffic-not-checked", Severity::Medium, "no traffic was sent from here")
+pub(crate) const NOT_CHECKED: &str = "traffic-not-checked";
+const NOT_CHECKED_RULE: Rule = rule(NOT_CHECKED, Severity::Medium, "no traffic was sent from here")
     .fix("let the nodes pull the image and run its pods, or add traffic to cluster.skip_checks");
 
 struct Check<'a> {
@@ -54,7 +55,7 @@ fn poll_delay(started_at: Instant) -> Duration {
 }
 
 fn not_checked(target: &str, reason: impl ToString) -> Finding {
-    NOT_CHECKED_RULE.finding(target, Status::Warn).with_current(reason)
+    NOT_CHECKED_RULE.finding(target, Status::Unknown).with_current(reason)
 }
 
 impl Check<'_> {
