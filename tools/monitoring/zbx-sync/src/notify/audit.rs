@@ -14,13 +14,14 @@ const RULE: Rule = Rule::new(
 )
 .fix("add monitoring.notify to the document");
 
-/// Returns a warning unless an action other than `own_action` has a recipient.
+/// Returns a finding unless an action other than `own_action` has a recipient.
 pub(super) fn run(server: &Server, group_id: &Value, own_action: &str) -> Option<Finding> {
     let warning = RULE.finding("zabbix", Status::Warn);
     match has_recipient(server, group_id, own_action) {
         Ok(true) => None,
         Ok(false) => Some(warning.with_current("none that this login can see")),
         Err(error) => Some(Finding {
+            status: Status::Unknown,
             why: format!("it is unknown whether anybody is told of problems: {error}"),
             ..warning
         }),

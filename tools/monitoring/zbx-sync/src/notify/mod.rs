@@ -12,7 +12,7 @@ use cli::{Answer, Error, Out, Result, RunContext};
 use http_options::{ConnectionArgs, Url};
 use platform::Platform;
 use platform_options::PlatformArgs;
-use records::{Rule, Severity};
+use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
 use self::objects::{ACTION, MEDIA_TYPE, Objects, USER, USER_GROUP};
@@ -82,7 +82,14 @@ pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
         out.emit_findings(changes.iter().map(|change| DRIFT_RULE.pass_if(&change.target, false)))?;
     }
     if platform.monitoring.as_ref().is_none_or(|monitoring| monitoring.notify.is_none()) {
-        out.emit_findings(audit::run(&server, group_id, &object_name(&platform)))?;
+        let mut finding = audit::run(&server, group_id, &object_name(&platform));
+        if args.step != Step::Check {
+            // The changes do not depend on it.
+            finding = finding.map(|finding| Finding { status: Status::Warn, ..finding });
+        }
+        if out.emit_findings(finding)? == Answer::No {
+            return Ok(Answer::No);
+        }
     }
     Ok(Answer::from(changes.is_empty()))
 }
