@@ -58,11 +58,11 @@ pub(crate) fn scrape_metric(scrape: &Scrape) -> Metric {
     }
 }
 
-/// Returns the finding for a target that the collector has postponed. Its alarms stay as they are.
-pub(crate) fn postponed_finding(scrape: &Scrape) -> Finding {
-    let why = scrape.why.clone().unwrap_or_default();
+/// Returns the finding for a target that the collector has postponed, or read in part. Its alarms stay as they are.
+pub(crate) fn incomplete_finding(scrape: &Scrape) -> Finding {
+    let why = scrape.why.clone().unwrap_or_else(|| "it was not read completely".to_owned());
     Finding {
-        status: Status::Warn,
+        status: Status::Unknown,
         severity: Severity::Medium,
         why,
         ..metric_finding(&scrape_metric(scrape))

@@ -39,9 +39,10 @@
 //! # The machine's verdict
 //! A `health` other than ok is a finding, also for a part that is offline and has no value, but not for an
 //! absent part. A drive that expects to fail is a warning. A `scrape` record with an error is critical; entries
-//! match it as the metric `scrape_up`. A machine that was `not-asked` is a warning.
+//! match it as the metric `scrape_up`.
 //!
-//! A value that the machine could not read is `unknown`, and so is a part that has lost its health.
+//! A value that the machine could not read is `unknown`. So is a part that has lost its health, a machine that was
+//! `not-asked` or read in part, and input that is empty or matches no entry (`nothing-checked`).
 //!
 //! # State
 //! `missing: 10m`, beside `limits`, gives a finding `unknown` when no value came for this long, unless the part
@@ -77,7 +78,7 @@ use limits::{Limit, Limits};
 use monitoring_records::{Metric, PART_INFO, Scrape};
 use ndjson::{Line, LineReader};
 use process::StopSignal;
-use records::{Finding, Status};
+use records::{Finding, Rule, Severity, Status};
 use serde::Deserialize;
 
 #[derive(Parser)]
@@ -156,6 +157,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     Ok(answer)
 }
 
+const NOTHING_CHECKED: Rule =
+    Rule::new("thresh", "nothing-checked", Severity::Medium, "no metric was read to which a limit applies");
+
 struct LimitChecker<'a> {
     args: &'a Args,
     limits: &'a Limits,
@@ -201,7 +205,10 @@ impl LimitChecker<'_> {
         let limit = entry.map(|(_, limit)| limit).filter(|limit| limit.from_machine || limit.ignore);
         let limit = limit.unwrap_or(&default_limit);
         if !scrape.was_asked() {
-            return self.emit_findings((!limit.ignore).then(|| alarm::postponed_finding(scrape)), out);
+            return self.emit_findings((!limit.ignore).then(|| alarm::incomplete_finding(scrape)), out);
+        }
+        if !scrape.complete && scrape.error.is_none() && !limit.ignore {
+            self.emit_findings([alarm::incomplete_finding(scrape)], out)?;
         }
         let finding = self.alarms.evaluate(&metric, limit).map(|finding| {
             let reason = scrape.why.as_deref().or(scrape.error.as_deref()).unwrap_or_default();
@@ -251,6 +258,11 @@ impl LimitChecker<'_> {
         if let Some(missing) = self.limits.missing_after {
             let findings = self.alarms.find_missing(args.at.time(), missing);
             self.emit_findings(findings, out)?;
+        }
+        // `missing` decides how long there may be no values.
+        let may_be_empty = self.limits.missing_after.is_some() && self.unchecked_metrics == 0;
+        if self.is_ok && !self.entry_has_matched.contains(&true) && !may_be_empty {
+            self.emit_findings([NOTHING_CHECKED.finding(&args.metrics.to_string(), Status::Unknown)], out)?;
         }
         for (limit, _) in self
             .limits
