@@ -40,7 +40,8 @@ pub struct UnreadReports {
 
 impl ReportArgs {
     /// Parses each report and passes it to `on_report`. In a directory, only files with one of the
-    /// `extensions` are read. Files for whose error `is_other_format` is true are skipped with a warning.
+    /// `extensions` are read. Files for whose error `is_other_format` is true are skipped with a warning, unless
+    /// they are damaged.
     ///
     /// # Errors
     /// Fails if a pattern is invalid. An unreadable report does not stop the others from being read.
@@ -54,7 +55,7 @@ impl ReportArgs {
         let mut unread_reports = UnreadReports::default();
         let mut matched_patterns = BTreeSet::new();
         let mut skip_reasons = Vec::new();
-        for (path, pattern_indexes) in self.find_report_files(extensions)? {
+        for (path, pattern_indexes) in self.find_report_files(extensions, &mut unread_reports)? {
             let file = Some(path).filter(|path| path != Path::new("-"));
             let input = file.clone().map_or(Input::Stdin, Input::File);
             let name = input.to_string();
@@ -62,7 +63,7 @@ impl ReportArgs {
             let parse_result = match input.read_text(MAX_REPORT_BYTES) {
                 Ok(text) if text.trim().is_empty() => Err(Error::invalid(&context, "it is empty")),
                 Ok(text) => match parse(&text) {
-                    Err(error) if is_other_format(&error) => {
+                    Err(error) if is_other_format(&error) && !is_damaged(file.as_deref(), &text) => {
                         skip_reasons.push(format!("{name}: {error}"));
                         unread_reports.files.push(name);
                         continue;
@@ -91,14 +92,19 @@ impl ReportArgs {
         Ok(unread_reports)
     }
 
-    /// Returns the matching files, each with the indexes of the patterns that match it.
-    fn find_report_files(&self, extensions: &[&str]) -> Result<BTreeMap<PathBuf, BTreeSet<usize>>> {
+    /// Returns the matching files, each with the indexes of the patterns that match it. Directories that cannot be
+    /// listed are added to `unread`.
+    fn find_report_files(
+        &self,
+        extensions: &[&str],
+        unread: &mut UnreadReports,
+    ) -> Result<BTreeMap<PathBuf, BTreeSet<usize>>> {
         let mut matched_files = BTreeMap::<_, BTreeSet<_>>::new();
         for (index, pattern) in self.patterns.iter().enumerate() {
             // An existing path is taken literally, even if it contains glob characters.
             let is_literal_path = pattern == "-" || Path::new(pattern).exists();
-            for file in if is_literal_path { vec![pattern.into()] } else { expand_glob(pattern)? } {
-                let files = if file.is_dir() { files_below(&file, extensions)? } else { vec![file] };
+            for file in if is_literal_path { vec![pattern.into()] } else { expand_glob(pattern, unread)? } {
+                let files = if file.is_dir() { files_below(&file, extensions, unread)? } else { vec![file] };
                 files.into_iter().for_each(|file| {
                     matched_files.entry(file).or_default().insert(index);
                 });
@@ -135,16 +141,40 @@ impl UnreadReports {
     }
 }
 
-fn expand_glob(pattern: &str) -> Result<Vec<PathBuf>> {
-    let invalid_pattern =
-        |error: glob::PatternError| Error::invalid(format!("reading the pattern {pattern}"), error);
-    // Unreadable paths count as absent; a pattern without matches is reported later.
-    Ok(glob::glob(pattern).map_err(invalid_pattern)?.flatten().collect())
+/// Whether a file is not what its name says, as when a program has crashed or logged into its report.
+fn is_damaged(file: Option<&Path>, text: &str) -> bool {
+    match file.and_then(Path::extension).and_then(|extension| extension.to_str()) {
+        Some("sarif") => true,
+        Some("xml" | "json") => !text.trim_start().starts_with(['<', '{', '[']),
+        _ => false,
+    }
 }
 
-fn files_below(directory: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
+fn expand_glob(pattern: &str, unread: &mut UnreadReports) -> Result<Vec<PathBuf>> {
+    let invalid_pattern =
+        |error: glob::PatternError| Error::invalid(format!("reading the pattern {pattern}"), error);
+    let mut paths = Vec::new();
+    for entry in glob::glob(pattern).map_err(invalid_pattern)? {
+        match entry {
+            Ok(path) => paths.push(path),
+            Err(error) => {
+                let name = error.path().display().to_string();
+                if !unread.files.contains(&name) {
+                    unread.errors.push(Error::invalid(
+                        format!("listing {name}"),
+                        cli::normalize_message(&error.error().to_string()),
+                    ));
+                    unread.files.push(name);
+                }
+            }
+        }
+    }
+    Ok(paths)
+}
+
+fn files_below(directory: &Path, extensions: &[&str], unread: &mut UnreadReports) -> Result<Vec<PathBuf>> {
     let directory = glob::Pattern::escape(&directory.to_string_lossy());
-    let mut files = expand_glob(&format!("{directory}/**/*"))?;
+    let mut files = expand_glob(&format!("{directory}/**/*"), unread)?;
     files.retain(|file| {
         file.is_file()
             && file
@@ -170,7 +200,7 @@ mod tests {
             let reports = ReportArgs { patterns: patterns.iter().map(|pattern| path(pattern)).collect() };
             let name =
                 |file: &Path| file.strip_prefix(directory.path()).unwrap().to_string_lossy().into_owned();
-            let matched_files = reports.find_report_files(&["xml"]).unwrap();
+            let matched_files = reports.find_report_files(&["xml"], &mut UnreadReports::default()).unwrap();
             matched_files
                 .iter()
                 .map(|(file, pattern_indexes)| format!("{} {pattern_indexes:?}", name(file)))

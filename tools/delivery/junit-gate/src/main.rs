@@ -40,7 +40,8 @@
 //! - test results in another format, such as those of .NET's runners
 //! - a file that is truncated or has a document type
 //!
-//! Other XML files, such as Failsafe's summary, are named and skipped.
+//! Other XML files, such as Failsafe's summary, are named and skipped. A folder that cannot be listed counts as a
+//! report that could not be read.
 //!
 //! # Exit status
 //!

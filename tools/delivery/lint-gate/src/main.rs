@@ -49,6 +49,9 @@
 //! - a report with an element, or a SARIF `kind` or `level`, of unknown meaning
 //! - findings in the own format of `eslint`, `cppcheck`, `codenarc` or Android Lint
 //!
+//! Files of other formats are named and skipped. A `.sarif` file that is not SARIF, an `.xml` or `.json` file that is
+//! neither XML nor JSON, and a folder that cannot be listed count as reports that could not be read.
+//!
 //! A rule that PMD did not run because it is misconfigured is named, and does not fail the gate.
 //!
 //! # Exit status

@@ -1,0 +1,1 @@
+java.lang.OutOfMemoryError: Java heap space

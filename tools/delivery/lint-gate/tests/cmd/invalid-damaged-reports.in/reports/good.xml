@@ -1,0 +1,1 @@
+<checkstyle version="10.0"/>
