@@ -68,3 +68,8 @@ expect 2 "${flow[@]}" </dev/null
 expect 2 "${flow[@]}" <<<'{"name": "cp1", "address": "127.0.0.1:1", "kind": "idrac"}'
 assert_stderr 'cp1 (idrac)'
 proved "monitor-bmc refuses an empty list, and names a BMC of an unknown kind"
+
+echo 'limits: [' >broken.yaml
+expect 3 "${flow[@]}" --limits broken.yaml <<<'{"name": "cp1", "address": "http://127.0.0.1:1"}'
+jq_check -s 'any(.check == "hardware-not-checked" and .status == "unknown")' flow/findings || fail "the saved findings are: $(cat flow/findings)"
+proved "if the limits cannot be checked, the findings that monitor-bmc saves say so"

@@ -60,6 +60,13 @@ items() { zabbix_do "$WORK/zabbix" item.get '{"host": "shop", "search": {"key_":
 [ "$(items)" = "Check balancer: ok, Check cert-expiry: ok, Check cluster-verify: critical:, Check etcd-check: critical:" ] || fail "Zabbix has: $(items)"
 proved "alarms resolve with their cause, and all checks are items of one host"
 
+for finding in '{"record":"finding","status":"fa' '{"record":"finding","status":"broken"}'; do
+  expect 1 check --name balancer -- echo "$finding"
+  assert_stderr 'cannot be read'
+done
+within 30 rerun_and_match '4 balancer: .*cannot be read.*' --name balancer -- echo "$finding"
+proved "a finding that is cut or has an unknown status raises an alarm, although its command ends with 0"
+
 expect 3 check --server 127.0.0.1:1 --name late -- true
 expect 0 check --name late -- true
 proved "a new check whose first run reached no server waits for its discovery in the next"
