@@ -205,7 +205,13 @@ fn measure(
 fn with_retries<T>(connection: &Connection, request: impl FnMut() -> Result<T>) -> Result<T> {
     let retry = Retry::new(Duration::from_millis(100), Duration::from_millis(200))
         .timeout(connection.request_timeout());
-    match retry.run_if(|error| matches!(error, Error::Network(_) | Error::OffsetOutOfRange(_)), request) {
+    let started_at = Instant::now();
+    // The timeout shrinks on a stop request.
+    let is_retryable = |error: &Error| {
+        matches!(error, Error::Network(_) | Error::OffsetOutOfRange(_))
+            && started_at.elapsed() < connection.request_timeout()
+    };
+    match retry.run_if(is_retryable, request) {
         Err(Error::OffsetOutOfRange(reason)) => Err(Error::Other(reason)),
         result => result,
     }
