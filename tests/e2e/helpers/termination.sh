@@ -113,7 +113,7 @@ $ROOT/scripts/logs-up --url http://$AT --index logs-a-b --state state row
 ipmi-metrics --target cp1=$AT --user monitor --password env:SECRET
 redfish-metrics --target cp1=http://$AT
 snmp-metrics --target ups=$AT --profile ups
-zbx-send --server $AT <row
+zbx-send --server $AT --spool spool <row
 $ROOT/scripts/monitor-bmc --server $AT --state state <bmc
 $ROOT/scripts/monitor-check --server $AT --state state -- true
 zbx-sync plan --url http://$AT --token env:SECRET <hosts

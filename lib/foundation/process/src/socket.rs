@@ -4,12 +4,15 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::StopSignal;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time that a connection may still take after a stop request: a command may need it to finish its step.
+const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
 /// The default timeout for one read or write.
 const DEFAULT_IO_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,21 +39,36 @@ impl InterruptibleSocket<TcpStream> {
     /// # Errors
     /// Fails if the name cannot be resolved or no address accepts the connection.
     pub fn connect_tcp(host: &str, port: u16, stop: &Arc<StopSignal>) -> io::Result<Self> {
-        let mut last_error = io::Error::new(ErrorKind::NotFound, "no address");
-        for address in (host, port).to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-                Ok(socket) => {
-                    socket.set_nodelay(true)?;
-                    socket.set_read_timeout(Some(STOP_POLL_INTERVAL))?;
-                    socket.set_write_timeout(Some(STOP_POLL_INTERVAL))?;
-                    return Ok(Self::new(socket, stop));
-                }
-                Err(error) if stop.is_requested() => return Err(error),
-                Err(error) => last_error = error,
+        // Neither the resolver nor a connection attempt can be interrupted.
+        let (sender, receiver) = mpsc::channel();
+        let host = host.to_owned();
+        thread::Builder::new().spawn(move || sender.send(connect_first(&host, port)))?;
+        let mut stop_seen_at = None;
+        let socket = loop {
+            if let Ok(result) = receiver.recv_timeout(STOP_POLL_INTERVAL) {
+                break result?;
             }
-        }
-        Err(last_error)
+            if stop.is_requested() && stop_seen_at.get_or_insert_with(Instant::now).elapsed() >= CONNECT_GRACE
+            {
+                return Err(io::Error::new(ErrorKind::TimedOut, stop.reason()));
+            }
+        };
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(STOP_POLL_INTERVAL))?;
+        socket.set_write_timeout(Some(STOP_POLL_INTERVAL))?;
+        Ok(Self::new(socket, stop))
     }
+}
+
+fn connect_first(host: &str, port: u16) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::new(ErrorKind::NotFound, "no address");
+    for address in (host, port).to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+            Ok(socket) => return Ok(socket),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
 }
 
 impl InterruptibleSocket<UnixStream> {
