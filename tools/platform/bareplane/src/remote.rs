@@ -79,7 +79,7 @@ impl RemoteArgs {
 
     pub(crate) fn document(&self) -> Result<Platform> {
         let path = self.path();
-        let mut platform = Input::File(path.clone()).parse_document(platform::parse)?;
+        let mut platform = Input::File(path.clone()).parse_with_secrets(platform::parse)?;
         platform.resolve_paths(path.parent().unwrap_or(&path));
         self.default_commands.get_or_init(|| platform.defaults.commands.clone());
         Ok(platform)

@@ -172,7 +172,7 @@ fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
     let finding = report.add(Status::Unknown, "recipients-not-checked", "zabbix", reason, &next);
     // Zabbix's login is not at hand everywhere that the status is. The check is then not for this machine.
     let secret = survey.platform.logins.get("zabbix").and_then(|login| login.secret()?.parse().ok());
-    if probe.status != Some(2) || secret.is_some_and(|secret| cli::read_secret(&secret).is_ok()) {
+    if probe.status != Some(2) || secret.is_some_and(|secret| cli::read_secret_bytes(&secret).is_ok()) {
         return;
     }
     finding.status = Status::Warn;
