@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use streaming_records::{Bookmark, LogPosition, SourceColumns};
+use streaming_records::{Bookmark, LogPosition, Relation, SourceColumns};
 
 use crate::{Batch, Error, ReadOptions, Reader, Result, Url, WaitPolicy, Warning, changes, mysql, postgres};
 
@@ -86,8 +86,8 @@ pub trait ChangeLog {
     fn start(&mut self) -> Result<()>;
     /// Continues at a stored position.
     fn resume(&mut self, position: &LogPosition, tables: &mut Tables) -> Result<()>;
-    /// Returns the names of all tables, and finds the followed ones that have become stale.
-    fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<String>>;
+    /// Returns all relations, and finds the followed tables that have become stale.
+    fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<Relation>>;
     /// Starts the snapshot of a table. The inner error says why the log cannot have all its changes.
     fn snapshot(
         &mut self,

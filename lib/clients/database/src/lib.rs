@@ -55,7 +55,7 @@ pub use error::{Error, Result};
 #[doc(hidden)]
 pub use mysql::columns_after_statement;
 pub use overlap::{Overlap, SeenRow};
-pub use reader::{Batch, ReadOptions, Reader, Warning, table_names};
+pub use reader::{Batch, ReadOptions, Reader, Warning, relations, table_names};
 pub use sample::{TableMatch, compare_samples, extend_sample};
 pub use scalar::Scalar;
 pub use url::{

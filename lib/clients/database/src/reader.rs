@@ -1,6 +1,6 @@
 //! The database-independent interface for reading a table in batches.
 
-use streaming_records::{SourceColumns, TableSample};
+use streaming_records::{Relation, SourceColumns, TableSample};
 
 use crate::overlap::StartBound;
 use crate::scalar::Scalar;
@@ -117,12 +117,21 @@ pub(crate) trait RowSource: std::fmt::Debug {
 /// # Errors
 /// Fails if the database does not exist, or if access is denied.
 pub fn table_names(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) -> Result<Vec<String>> {
+    let tables = relations(url, password, wait_policy)?.into_iter().filter(|relation| relation.is_table);
+    Ok(tables.map(|table| table.name).collect())
+}
+
+/// Returns a database's tables, partitions and views, in the order of their names.
+///
+/// # Errors
+/// As [`table_names`].
+pub fn relations(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) -> Result<Vec<Relation>> {
     match url {
-        Url::Sqlite(path) => sqlite::table_names(path),
+        Url::Sqlite(path) => sqlite::relations(path),
         #[cfg(not(minimal_build))]
-        Url::Postgres(server) => postgres::table_names(server, password, wait_policy),
+        Url::Postgres(server) => postgres::relations(server, password, wait_policy),
         #[cfg(not(minimal_build))]
-        Url::Mysql(server) => mysql::table_names(server, password, wait_policy),
+        Url::Mysql(server) => mysql::relations(server, password, wait_policy),
         #[cfg(minimal_build)]
         Url::Postgres(_) | Url::Mysql(_) => Err(Error::not_in_minimal_build()),
     }

@@ -15,7 +15,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Rows, StatementStatus, ToSql, params_from_iter};
-use streaming_records::SourceColumns;
+use streaming_records::{Relation, SourceColumns};
 
 use crate::overlap::{self, Selection, SortKey, StartBound};
 use crate::reader::RowSource;
@@ -118,12 +118,20 @@ struct Column {
     key_index: i64,
 }
 
-pub(crate) fn table_names(path: &Path) -> Result<Vec<String>> {
+pub(crate) fn relations(path: &Path) -> Result<Vec<Relation>> {
     let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     let mut statement = connection.prepare(
-        "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*' ORDER BY name",
+        "SELECT name, type = 'table' FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT GLOB 'sqlite_*' ORDER BY name",
     )?;
-    Ok(statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<_>>()?)
+    let describe = |row: &Row| {
+        let name: String = row.get(0)?;
+        // This fails for a broken view, and for a virtual table whose module is missing.
+        let id =
+            connection
+                .query_row("SELECT group_concat(name) FROM pragma_table_info(?)", [&name], |row| row.get(0));
+        Ok(Relation::in_schema("main", name, row.get(1)?, id.unwrap_or_default()))
+    };
+    Ok(statement.query_map([], describe)?.collect::<rusqlite::Result<_>>()?)
 }
 
 impl Reader {

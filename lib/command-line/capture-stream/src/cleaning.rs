@@ -1,5 +1,6 @@
 //! Applies a table's cleaning rules: to its rows by running record-clean, and to its columns.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
@@ -7,7 +8,10 @@ use cli::{Context, Error};
 use pipeline::clean::{Cast, FieldPath, Rule, Scalar};
 use process::{ProcessExit, RunOptions};
 use records::Reject;
+use serde_json::value::{RawValue, to_raw_value};
 use streaming_records::SourceColumns;
+
+use crate::ColumnTrace;
 
 const CONTEXT: &str = "applying its rules";
 
@@ -52,10 +56,31 @@ pub fn clean(rules: &[Rule], columns: &SourceColumns, lines: Vec<u8>) -> cli::Re
         _ => return Err(Error::unavailable(CONTEXT, format!("record-clean has failed: {messages}"))),
     }
     let rejects = std::fs::read_to_string(reject_file.path()).context(CONTEXT)?;
-    Ok(Cleaned {
-        lines: output.stdout,
-        rejects: rejects.lines().map(parse_reject).collect::<Result<_, _>>().invalid(CONTEXT)?,
-    })
+    let mut rejects: Vec<_> = rejects.lines().map(parse_reject).collect::<Result<_, _>>().invalid(CONTEXT)?;
+    if !rejects.is_empty() {
+        let trace = ColumnTrace::new(rules, columns);
+        let safe_columns = trace.safe_columns();
+        if safe_columns.len() < columns.columns.len() {
+            rejects.iter_mut().for_each(|reject| redact(reject, &safe_columns));
+        }
+    }
+    Ok(Cleaned { lines: output.stdout, rejects })
+}
+
+/// Removes all but these columns from a rejected change, whose topic has the same readers as the cleaned ones.
+fn redact(reject: &mut Reject, columns: &[&str]) {
+    type Object = BTreeMap<String, Box<RawValue>>;
+    let redacted = |change: Box<RawValue>| {
+        let mut change: Object = serde_json::from_str(change.get()).ok()?;
+        for (_, image) in change.iter_mut().filter(|(name, _)| matches!(name.as_str(), "before" | "after")) {
+            if let Some(mut row) = serde_json::from_str::<Option<Object>>(image.get()).ok()? {
+                row.retain(|name, _| columns.contains(&name.as_str()));
+                *image = to_raw_value(&row).ok()?;
+            }
+        }
+        to_raw_value(&change).ok()
+    };
+    (reject.row, reject.row_text, reject.row_b64) = (reject.row.take().and_then(redacted), None, None);
 }
 
 fn parse_reject(line: &str) -> serde_json::Result<Reject> {
@@ -66,7 +91,7 @@ fn parse_reject(line: &str) -> serde_json::Result<Reject> {
         field: Option<String>,
         rule: Option<String>,
         error: String,
-        row: Option<Box<serde_json::value::RawValue>>,
+        row: Option<Box<RawValue>>,
         row_text: Option<String>,
         row_b64: Option<String>,
         row_bytes: u64,

@@ -8,19 +8,26 @@
 //! step's heartbeat and problems, and the requests for snapshots. So no step needs a disk, and the steps can be checked
 //! and repaired from anywhere.
 //!
+//! [`Selection`] compares the table names of the document with the database, and [`ColumnTrace`] the column names.
 //! [`follow`] keeps a sink's [`Copies`] up to date, and [`Stream::findings`] judges the state.
 
 mod cleaning;
+mod column_trace;
 mod follower;
 mod health;
 mod marks;
+mod selection;
+mod similar;
 mod state;
 mod stream;
 
 pub use cleaning::{Cleaned, clean, cleaned_columns};
+pub use column_trace::ColumnTrace;
 pub use follower::{Change, Copies, CopyState, FollowOptions, Rejected, follow};
 pub use marks::{Marks, Position};
+pub use selection::{Decision, Selection};
 pub use state::{
-    CopyStatus, Entry, Heartbeat, Problem, SinkState, SourceState, State, StateReader, TableState, now_ms,
+    CopyStatus, Entry, Heartbeat, HiddenTable, Problem, SinkState, SourceState, State, StateReader,
+    TableState, now_ms,
 };
 pub use stream::{HEARTBEAT_INTERVAL, MAX_MESSAGE_BYTES, Stream, Writer, copy_name};

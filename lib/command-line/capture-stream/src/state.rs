@@ -41,6 +41,16 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Describes a problem that lasts until a person acts.
+    pub fn new(message: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { message: message.into(), fix: Some(fix.into()), transient_since_ms: None }
+    }
+
+    /// Converts it to the error of the operation `context`.
+    pub fn to_error(&self, context: &str) -> Error {
+        Error::invalid(context, &self.message).hint(self.fix.clone().unwrap_or_default())
+    }
+
     /// Describes an error, which may continue an `earlier` problem.
     pub fn from_error(error: &Error, earlier: Option<&Self>) -> Self {
         let since = earlier.and_then(|problem| problem.transient_since_ms).unwrap_or_else(now_ms);
@@ -64,6 +74,19 @@ pub struct SourceState {
     pub retained_bytes: Option<u64>,
     /// The position of each topic's last message.
     pub positions: BTreeMap<String, Position>,
+    /// The tables that the document hides in whole or in part, by which it recognizes them under another name.
+    pub hidden: Vec<HiddenTable>,
+}
+
+/// A table that is excluded, or whose rules hide something.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HiddenTable {
+    /// The exclusion with its `!`, or the name in `rules`.
+    pub entry: String,
+    /// The name that the table had when the entry matched it.
+    pub name: String,
+    /// A hash of the relation's ID.
+    pub id: String,
 }
 
 /// What the source knows about a table.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use units::Span;
+use values::wildcard::{self, Syntax};
 use yaml::Field;
 
 use crate::clean::{self, Rule};
@@ -23,7 +24,7 @@ pub struct Capture {
     pub name: String,
     /// The name of the database to read.
     pub from: String,
-    /// The tables, by name or by a pattern with `*`. An entry that starts with `!` excludes tables.
+    /// The tables, by name or by a pattern. An entry that starts with `!` excludes tables.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub tables: Vec<String>,
     /// The way in which changes are found.
@@ -89,32 +90,22 @@ fn has_masks(rules: &[Rule]) -> bool {
 }
 
 impl Capture {
-    /// Whether `tables` selects a table.
-    pub fn includes(&self, table: &str) -> bool {
-        let mut excluded = self.tables.iter().filter_map(|pattern| pattern.strip_prefix('!'));
-        self.tables.iter().any(|pattern| matches(pattern, table))
-            && !excluded.any(|pattern| matches(pattern, table))
-    }
-
-    /// Returns the selected tables that the document names one by one, and that must therefore exist.
-    pub fn named_tables(&self) -> impl Iterator<Item = &String> {
-        let names = self.tables.iter().filter(|entry| !entry.contains('*') && !entry.starts_with('!'));
-        names.chain(self.rules.keys()).filter(|name| self.includes(name))
+    /// Whether `tables` may select a table, as far as the document alone shows it.
+    pub fn may_include(&self, table: &str) -> bool {
+        let (excluded, included): (Vec<_>, Vec<_>) =
+            self.tables.iter().partition(|entry| entry.starts_with('!'));
+        let selects = |entry: &String| {
+            let without_schema = entry.split_once('.').map_or(&**entry, |(_, name)| name);
+            wildcard::matches(entry, table) || wildcard::matches(without_schema, table)
+        };
+        included.into_iter().any(selects)
+            && !excluded.iter().any(|entry| Syntax::StarOnly.matches(&entry[1..], table))
     }
 
     /// Returns the interval between the snapshots of a table whose changes cannot be read.
     pub fn snapshot_interval(&self) -> Span {
         self.every.unwrap_or(defaults::snapshot_interval())
     }
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let between = name.strip_prefix(start).and_then(|name| name.strip_suffix(end));
-    between
-        .and_then(|text| middle.split('*').try_fold(text, |text, part| Some(text.split_once(part)?.1)))
-        .is_some()
 }
 
 impl Sink {
@@ -174,7 +165,7 @@ impl Pipeline {
                     format!("{path}.columns"),
                     NEEDS_COLUMNS,
                 );
-                refuse(!capture.includes(table), path, "`tables` does not include this table");
+                refuse(!capture.may_include(table), path, "`tables` does not include this table");
             }
         }
         for (n, sink) in self.sinks.iter().enumerate().filter(|(_, sink)| sink.capture().is_some()) {
@@ -277,10 +268,10 @@ mod tests {
         let tables = ["!*_old", "sales.*", "a*b*a", "orders"].map(str::to_owned).into();
         let capture = Capture { tables, ..Capture::default() };
         for name in ["sales.x", "aba", "axbxa", "orders"] {
-            assert!(capture.includes(name), "{name}");
+            assert!(capture.may_include(name), "{name}");
         }
         for name in ["sales.x_old", "a", "aa", "orders2", "Orders"] {
-            assert!(!capture.includes(name), "{name}");
+            assert!(!capture.may_include(name), "{name}");
         }
     }
 

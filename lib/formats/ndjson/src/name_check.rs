@@ -261,7 +261,7 @@ fn format_path(segments: &[String], force_pointer: bool) -> String {
 /// Returns whether one name is a likely typo of the other: equal except for case and separators, or with one
 /// letter missing, doubled, changed or swapped. Short names (`fax`, `tax`) and numbered names (`address1`,
 /// `address2`) do not match, because real data has such pairs.
-fn is_likely_typo(left: &str, right: &str) -> bool {
+pub fn is_likely_typo(left: &str, right: &str) -> bool {
     let normalize =
         |name: &str| name.chars().filter(|c| !"_- ".contains(*c)).flat_map(char::to_lowercase).collect();
     let (left, right): (Vec<char>, Vec<char>) = (normalize(left), normalize(right));

@@ -11,6 +11,7 @@ mod extract;
 mod lag;
 mod lake;
 mod message;
+mod relation;
 mod step_progress;
 mod warehouse;
 
@@ -23,5 +24,6 @@ pub use extract::{
 pub use lag::{Lag, LagState};
 pub use lake::{LakeColumn, LakeFile, LakeMaintenance, LakeTable};
 pub use message::Message;
+pub use relation::Relation;
 pub use step_progress::{RecentRows, WindowProgress};
 pub use warehouse::{Load, LoadPlan};

@@ -50,15 +50,17 @@ pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
     };
     let Some(url) = &args.url else { return Ok(fill(TEMPLATE)) };
     let tables = list(select_tables(url, args)?);
-    let document = |mode, every| {
-        fill(&CAPTURE_TEMPLATE.replace("@mode@", mode).replace("@every@", every)).replace("@tables@", &tables)
+    let document = |mode, every, tables: &str| {
+        fill(&CAPTURE_TEMPLATE.replace("@mode@", mode).replace("@every@", every)).replace("@tables@", tables)
     };
-    let with_changes = document("cdc", "5m");
-    if !url.trim_start_matches("jdbc:").starts_with("sqlite:") && allows_capture(&with_changes)? {
-        return Ok(with_changes);
+    // The tables have been tried, so the check leaves them out.
+    if !url.trim_start_matches("jdbc:").starts_with("sqlite:")
+        && allows_capture(&document("cdc", "5m", r#"["!*"]"#))?
+    {
+        return Ok(document("cdc", "5m", &tables));
     }
     cli::warn("the document has `mode: snapshot`, which copies all rows every hour");
-    Ok(document("snapshot", "1h"))
+    Ok(document("snapshot", "1h", &tables))
 }
 
 /// Returns the entries of `tables`: those of `--table`, or all that the user can read.
@@ -68,9 +70,13 @@ fn select_tables(url: &str, args: &PipelineArgs) -> Result<Vec<String>> {
     let names: Vec<String> = describe(url, args, &["--describe=tables"])?;
     if !args.table.is_empty() {
         args.table.iter().try_for_each(try_reading)?;
-        // A table in the search path is listed without its schema.
+        // A table in the search path is listed without its schema, and SQLite reads a name in any case.
         let listed = |name: &String| {
-            name.strip_prefix("public.").filter(|_| !names.contains(name)).unwrap_or(name).to_owned()
+            let local_name = name.strip_prefix("public.").unwrap_or(name);
+            let is_listed = |name: &&str| names.iter().any(|listed| listed == name);
+            let other_case =
+                || names.iter().map(String::as_str).find(|listed| listed.eq_ignore_ascii_case(name));
+            [name, local_name].into_iter().find(is_listed).or_else(other_case).unwrap_or(name).to_owned()
         };
         return Ok(args.table.iter().map(listed).collect());
     }

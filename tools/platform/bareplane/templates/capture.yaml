@@ -1,5 +1,5 @@
 # Copies a database through Kafka into a lake. All keys: man bareplane-pipeline
-# `db-capture check --pipeline pipeline.yaml`: whether the database allows it
+# `db-capture check --pipeline pipeline.yaml`: whether the database allows it, and what is published
 # `dag-render --target systemd pipeline.yaml`: the services that run it all the time
 version: 1
 name: @name@

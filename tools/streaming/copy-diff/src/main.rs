@@ -44,7 +44,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use capture_stream::{State, Stream};
+use capture_stream::{Decision, Selection, State, Stream};
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
 use lake_options::Access;
@@ -108,15 +108,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let database = Database::new(&settings.url, settings.password.as_ref(), &stop)?;
         let pair =
             Pair { state: stream.read_state()?, copy: Copy::open(sink, &access)?, stream, database, sink };
-        let tables: std::collections::BTreeSet<_> =
-            pair.database.table_names()?.into_iter().chain(capture.named_tables().cloned()).collect();
-        for table in tables
-            .into_iter()
-            .filter(|name| capture.includes(name) && (args.table.is_empty() || args.table.contains(name)))
-        {
-            is_equal &= out.emit_findings([pair.compare(&table, args, &stop)?])? == Answer::Yes;
+        let State { source, tables, .. } = &pair.state;
+        let selection = Selection::new(capture, &pair.database.relations()?, &source.hidden, tables);
+        for (table, decision) in &selection.tables {
+            if matches!(decision, Decision::LeaveOut(_))
+                || !args.table.is_empty() && !args.table.contains(table)
+            {
+                continue;
+            }
+            is_equal &= out.emit_findings([pair.compare(table, &selection, args, &stop)?])? == Answer::Yes;
             out.flush()?;
-            compared.push(table);
+            compared.push(table.clone());
         }
     }
     match args.table.iter().find(|name| !compared.contains(name)) {
@@ -138,8 +140,18 @@ struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    fn compare(&self, table: &str, args: &Args, stop: &StopSignal) -> cli::Result<Finding> {
+    fn compare(
+        &self,
+        table: &str,
+        selection: &Selection,
+        args: &Args,
+        stop: &StopSignal,
+    ) -> cli::Result<Finding> {
         let target = format!("{}/{table}", self.sink.name());
+        if let Some(Decision::Withhold(problem)) = selection.tables.get(table) {
+            let finding = EQUAL.finding(&target, Status::Fail).with_current(&problem.message);
+            return Ok(Finding { fix: problem.fix.clone(), ..finding });
+        }
         let Some(state) = self.state.tables.get(table).filter(|state| state.snapshot > 0) else {
             let fix = Some("kafka-lag names the reason".to_owned());
             return Ok(Finding {
@@ -156,8 +168,8 @@ impl Pair<'_> {
                 Ok(())
             }
         };
-        let outcome =
-            SourceTable::open(&self.database, table, self.stream.capture, state).and_then(|source| {
+        let outcome = SourceTable::open(&self.database, table, selection.rules(table).clone(), state)
+            .and_then(|source| {
                 compare::compare(
                     &source.cleaned_columns,
                     &|on_row| source.read(on_row),

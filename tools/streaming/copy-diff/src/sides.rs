@@ -8,9 +8,9 @@ use database::{Batch, ReadOptions, Reader, Url, WaitPolicy};
 use database_options::UrlText;
 use lake::iceberg::Catalog;
 use lake_options::{Access, Location, OpenLake};
-use pipeline::{Capture, SecretRef, Sink, TableRules};
+use pipeline::{SecretRef, Sink, TableRules};
 use process::StopSignal;
-use streaming_records::SourceColumns;
+use streaming_records::{Relation, SourceColumns};
 
 use crate::compare::OnRow;
 
@@ -33,8 +33,8 @@ impl Database {
         format!("reading {}", self.url)
     }
 
-    pub(crate) fn table_names(&self) -> cli::Result<Vec<String>> {
-        database::table_names(&self.url, self.password.as_deref(), &self.wait_policy).context(self.context())
+    pub(crate) fn relations(&self) -> cli::Result<Vec<Relation>> {
+        database::relations(&self.url, self.password.as_deref(), &self.wait_policy).context(self.context())
     }
 
     fn open(&self, table: &str, columns: &[String]) -> cli::Result<Reader> {
@@ -71,10 +71,9 @@ impl<'a> SourceTable<'a> {
     pub(crate) fn open(
         database: &'a Database,
         name: &'a str,
-        capture: &Capture,
+        rules: TableRules,
         state: &TableState,
     ) -> cli::Result<Self> {
-        let rules = capture.rules.get(name).cloned().unwrap_or_default();
         let mut columns = database.open(name, &rules.columns)?.typed_columns();
         for omitted in state.bookmark.iter().flat_map(|bookmark| &bookmark.unpublished) {
             cli::info(format!("{name}: {omitted} is not compared, since the log lacks it"));

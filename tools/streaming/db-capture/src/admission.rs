@@ -1,7 +1,9 @@
 //! Decides whether a table may be published, and under which name.
 
-use capture_stream::copy_name;
-use pipeline::Capture;
+use capture_stream::{Decision, Selection, copy_name};
+use cli::Error;
+use pipeline::clean::Rule;
+use pipeline::{Capture, TableRules};
 use streaming_records::SourceColumns;
 
 /// With a hash, a name then has PostgreSQL's limit.
@@ -25,16 +27,35 @@ pub(crate) fn topic_name<'a>(
     format!("{}-{}", if name.is_empty() { "table" } else { &name }, &files::sha256_hex(table.as_bytes())[..8])
 }
 
-/// Returns a table with masks of which `table`, which has no rules, may be a copy.
-pub(crate) fn find_masked_twin<'a>(
-    capture: &'a Capture,
+/// Fails if a table has no rules, and may be a copy of one with masks.
+pub(crate) fn check_not_a_twin(
+    selection: &Selection,
     table: &str,
     columns: &SourceColumns,
-) -> Option<&'a String> {
-    let has_column = |name: &String| columns.names().any(|own| own.eq_ignore_ascii_case(name));
-    let twin =
-        capture.rules.iter().find(|(_, rules)| rules.has_masks() && rules.columns.iter().all(has_column));
-    twin.filter(|_| !capture.rules.contains_key(table)).map(|(name, _)| name)
+) -> cli::Result<()> {
+    let has_column = |name: &str| columns.names().any(|own| own.eq_ignore_ascii_case(name));
+    let is_twin = |(entry, rules): &(&String, &TableRules)| {
+        let shared = rules.columns.iter().filter(|name| has_column(name)).count();
+        let mut masked = rules
+            .clean
+            .iter()
+            .filter(|rule| matches!(rule, Rule::Mask(_) | Rule::Hash(_)))
+            .flat_map(Rule::fields);
+        // An entry with a wrong table name may have a wrong column too.
+        let is_missing = matches!(selection.tables.get(*entry), Some(Decision::Missing(_)));
+        rules.has_masks() && shared == rules.columns.len()
+            || is_missing
+                && shared * 2 > rules.columns.len()
+                && masked.any(|path| has_column(path.top_level_name()))
+    };
+    match selection.capture.rules.iter().find(is_twin) {
+        Some((twin, _)) if !selection.has_rules(table) => Err(Error::invalid(
+            "taking its snapshot",
+            format!("it has the columns of {twin}, some of which are masked"),
+        )
+        .hint("give it an entry in `rules`, which may be empty, or exclude it from `tables`")),
+        _ => Ok(()),
+    }
 }
 
 /// Describes the change of a table that could break the readers of its copies, if there is one.

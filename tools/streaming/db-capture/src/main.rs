@@ -4,7 +4,7 @@
 //! gets a topic, with all its rows and then every change. lake-sink(1) and warehouse-load(1) keep copies of them,
 //! kafka-lag(1) checks all these steps, and copy-diff(1) compares the rows.
 //!
-//! To see whether the database allows it, to run it, and to copy a table again:
+//! To see whether the database allows it and what it publishes, to run it, and to copy a table again:
 //!
 //! ```sh
 //! $ db-capture check --pipeline pipeline.yaml
@@ -32,6 +32,15 @@
 //! This concerns a table without a key, an unlogged or unpublished one, and in `MySQL` one that a foreign key's action or
 //! an XA transaction changes. kafka-lag names each with its remedy. `mode: snapshot` treats all tables so.
 //!
+//! # Names
+//! The entries of `tables` and `rules`, and the columns of rules, are compared with the database at the start and whenever it
+//! changes. One that matches nothing gets a warning. If it was to hide something, the tables that it may mean are stopped;
+//! bareplane-pipeline(5) has the details.
+//!
+//! `check` prints a finding `table` for each table, with the columns that are published, masked, hashed or left out. It fails
+//! for a table that would be stopped. A finding `entry` warns of a name or pattern that matches nothing. `check` does not read
+//! the state in Kafka, so only `run` recognizes a renamed table or column.
+//!
 //! # Migrations
 //! - A new column that is null in all rows is added to the copies.
 //! - The table is copied again after a new column with a default, a wider type, a dropped column, a removed or attached
@@ -39,6 +48,8 @@
 //! - Another key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
 //!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
 //! - The copies of a dropped or renamed table keep their rows.
+//! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
+//!   `MySQL` and `SQLite` have no IDs of tables, so there it must keep its column names.
 //!
 //! All tables are copied again if the slot or the binlog is lost. One is if a sink finds that messages have expired.
 //! Snapshots are taken one at a time, while the changes of the other tables flow. The table's own changes wait in a
@@ -62,7 +73,7 @@
 //! record `t`. The header `bareplane.position` numbers the messages. `bareplane.columns` has the types and the key, as
 //! `db-extract --describe` prints them, at the start of a snapshot and after a new column.
 //!
-//! `TOPIC.reject` gets the rows that a step cannot take. `PIPELINE.STEP.state` has the positions, so no step needs a disk;
+//! `TOPIC.reject` gets the rows that a step cannot take, without the columns that rules hide. `PIPELINE.STEP.state` has the positions, so no step needs a disk;
 //! do not delete it. A second source replaces the first.
 //!
 //! # Limits
@@ -73,10 +84,11 @@
 //! 0 a signal ended the run, or all was published apart from the tables that are named as stopped; 1 `check` has failed; 2
 //! invalid argument or document, or `auth`, `no_publication`, `slot_exists`; 3 the database or Kafka is unavailable: try again.
 
-// `run` is the loop. `source` reaches the database, `admission` decides whether a table may be published, and `publisher`
-// turns records into messages.
+// `run` is the loop, and `check` tells what it would do. `source` reaches the database, `admission` decides whether a table may
+// be published, and `publisher` turns records into messages.
 
 mod admission;
+mod check;
 mod publisher;
 mod run;
 mod source;
@@ -89,9 +101,6 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use kafka_options::BrokerArgs;
 use process::StopSignal;
-use records::{Rule, Severity, Status};
-
-use crate::source::Source;
 
 #[derive(Parser)]
 struct Args {
@@ -101,7 +110,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Check that the database's settings and the user's rights allow the capture
+    /// Check that the database allows the capture, and list what it publishes
     Check(StepArgs),
     /// Publish the tables and their changes
     Run(RunArgs),
@@ -144,9 +153,6 @@ enum Until {
     Now,
 }
 
-const ACCESS: Rule =
-    Rule::new("db-capture", "access", Severity::High, "the capture must be able to read the database");
-
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
@@ -168,17 +174,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         )
     };
     match &args.command {
-        Command::Check(_) => {
-            let mut finding = ACCESS.finding(&capture.name, Status::Pass);
-            match Source::open(&pipeline, capture, &stop).and_then(|mut source| source.check()) {
-                Err(error) if error.status() == 2 => {
-                    (finding.status, finding.fix) = (Status::Fail, error.hint_text().map(str::to_owned));
-                    finding.current(error.to_string());
-                }
-                result => result?,
-            }
-            out.emit_findings([finding])
-        }
+        Command::Check(_) => check::run(&pipeline, capture, &stop, out),
         Command::Run(args) => run::run(&connect()?, args, &stop).map(|()| Answer::Yes),
         Command::Resnapshot { table, .. } => request_snapshots(&connect()?, table),
     }

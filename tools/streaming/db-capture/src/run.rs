@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use capture_stream::{
-    Entry, HEARTBEAT_INTERVAL, Heartbeat, Problem, SourceState, StateReader, Stream, TableState, Writer,
-    clean, cleaned_columns, now_ms,
+    ColumnTrace, Entry, HEARTBEAT_INTERVAL, Heartbeat, Problem, Selection, SourceState, StateReader, Stream,
+    TableState, Writer, clean, cleaned_columns, now_ms,
 };
 use cli::{Context, Error};
 use database::capture::{Followed, Progress, Tables, is_log_lost};
@@ -25,8 +25,6 @@ use crate::source::Source;
 /// The length of a round, unless the log has a backlog.
 const ROUND: Duration = Duration::from_secs(1);
 const CATALOG_INTERVAL: Duration = Duration::from_secs(10);
-
-static NO_RULES: TableRules = TableRules { columns: Vec::new(), clean: Vec::new() };
 
 /// The reason why a run cannot go on.
 enum Failure {
@@ -88,6 +86,7 @@ struct Run<'a> {
     reader: StateReader,
     source: Source,
     state: SourceState,
+    selection: Selection<'a>,
     tables: BTreeMap<String, Table>,
     followed: Tables,
     snapshot: Option<Snapshot>,
@@ -109,6 +108,7 @@ impl<'a> Run<'a> {
             source: Source::open(stream.pipeline, stream.capture, stop)?,
             state: reader.state.source.clone(),
             reader,
+            selection: Selection::empty(stream.capture),
             tables: BTreeMap::new(),
             followed: Tables::new(),
             snapshot: None,
@@ -119,11 +119,12 @@ impl<'a> Run<'a> {
     }
 
     fn rules(&self, table: &str) -> &'a TableRules {
-        self.stream.capture.rules.get(table).unwrap_or(&NO_RULES)
+        self.selection.rules(table)
     }
 
     /// `lost` is the reason why the stored position is of no use.
     fn run(&mut self, lost: Option<&str>) -> Result<(), Failure> {
+        self.select(self.source.relations().context(&self.source.context)?);
         self.restore_tables(lost)?;
         self.open_log(lost.is_some())?;
         let mut listed_at = None::<Instant>;
@@ -200,10 +201,15 @@ impl<'a> Run<'a> {
 
     /// Cleans and publishes records that have these columns. If the rules fail, the table stops.
     fn publish(&mut self, name: &str, lines: Vec<u8>, columns: &SourceColumns) -> cli::Result<()> {
-        let rules = &self.rules(name).clean;
+        let table_rules @ TableRules { clean: rules, .. } = self.rules(name);
         let Some(Table { state, publisher: Some(publisher), .. }) = self.tables.get_mut(name) else {
             return Ok(());
         };
+        if state.columns != *columns
+            && let Err(error) = ColumnTrace::check(table_rules, columns, &state.columns)
+        {
+            return self.fail_table(name, error);
+        }
         let cleaned = match clean(rules, columns, lines) {
             Ok(cleaned) => cleaned,
             Err(error) => return self.fail_table(name, error),

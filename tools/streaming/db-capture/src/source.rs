@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use capture_stream::{Decision, Selection};
 use cli::Context;
 use database::capture::{ChangeLog, LogOptions, TableSnapshot, Tables, open_log};
 use database::{ReadOptions, Url, WaitPolicy, Warning};
 use database_options::UrlText;
 use pipeline::{Capture, CaptureMode, Pipeline};
 use process::StopSignal;
-use streaming_records::Bookmark;
+use streaming_records::{Bookmark, Relation, SourceColumns};
 
 const SNAPSHOT_BATCH_ROWS: u32 = 2000;
 /// The length limit of a name in PostgreSQL.
@@ -54,31 +55,59 @@ impl Source {
         Ok(Self { log: log.transpose().context(&context)?, url, password, wait_policy, context })
     }
 
-    pub(crate) fn check(&mut self) -> cli::Result<()> {
-        database::table_names(&self.url, self.password.as_deref(), &self.wait_policy)
-            .context(&self.context)?;
+    pub(crate) fn check_access(&mut self) -> cli::Result<()> {
         self.log.as_mut().map_or(Ok(()), |log| log.check_access()).context(&self.context)
     }
 
-    /// Returns the names of all tables, and finds the followed ones that have become stale.
-    pub(crate) fn check_catalog(&mut self, followed: &mut Tables) -> database::Result<Vec<String>> {
+    pub(crate) fn relations(&self) -> database::Result<Vec<Relation>> {
+        database::relations(&self.url, self.password.as_deref(), &self.wait_policy)
+    }
+
+    /// Returns all relations, and finds the followed tables that have become stale.
+    pub(crate) fn check_catalog(&mut self, followed: &mut Tables) -> database::Result<Vec<Relation>> {
         match &mut self.log {
             Some(log) => log.check_catalog(followed),
-            None => database::table_names(&self.url, self.password.as_deref(), &self.wait_policy),
+            None => self.relations(),
         }
     }
 
-    /// Whether a name that is not among the `tables` can be read, and is not just another spelling of one of them.
-    pub(crate) fn is_view(&self, name: &str, tables: &std::collections::BTreeSet<String>) -> bool {
+    /// Compares the capture with the `relations`. `select` does that for a list of them.
+    pub(crate) fn select<'a>(
+        &self,
+        mut relations: Vec<Relation>,
+        select: impl Fn(&[Relation]) -> Selection<'a>,
+    ) -> Selection<'a> {
+        let selection = select(&relations);
+        let missing =
+            selection.tables.iter().filter(|(_, decision)| matches!(decision, Decision::Missing(_)));
+        let unlisted: Vec<_> = missing
+            .filter(|(name, _)| self.is_unlisted(name, &relations))
+            .map(|(name, _)| Relation::in_schema("", name.clone(), false, String::new()))
+            .collect();
+        if unlisted.is_empty() {
+            return selection;
+        }
+        relations.extend(unlisted);
+        select(&relations)
+    }
+
+    /// Whether a name that the catalog does not list can be read, such as a table of another `MySQL` database, and is
+    /// not just another spelling of a listed table.
+    fn is_unlisted(&self, name: &str, relations: &[Relation]) -> bool {
         let short_name = name.split_once('.').map_or(name, |(_, table)| table);
+        !relations.iter().any(|relation| relation.is_table && relation.name.eq_ignore_ascii_case(short_name))
+            && !self.columns(name, &[]).is_err_and(|error| error.code == Some("no_such_table"))
+    }
+
+    /// Returns these columns of a table, or all.
+    pub(crate) fn columns(&self, table: &str, columns: &[String]) -> database::Result<SourceColumns> {
         let options = ReadOptions {
-            table: name.to_owned(),
+            table: table.to_owned(),
+            columns: columns.to_vec(),
             wait_policy: self.wait_policy.clone(),
             ..ReadOptions::default()
         };
-        !tables.iter().any(|table| table.eq_ignore_ascii_case(short_name))
-            && !database::Reader::open(&self.url, self.password.as_deref(), options)
-                .is_err_and(|error| error.code == Some("no_such_table"))
+        Ok(database::Reader::open(&self.url, self.password.as_deref(), options)?.typed_columns())
     }
 
     /// Starts the snapshot with the ID `id`. `gap` is a known reason not to follow the table in the log.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use mysql_async::BinlogStream;
-use streaming_records::{Bookmark, LogPosition};
+use streaming_records::{Bookmark, LogPosition, Relation};
 
 use self::events::{MappedTable, Transaction};
 use super::connection::Connection;
@@ -163,8 +163,8 @@ impl ChangeLog for Binlog {
         Ok(())
     }
 
-    fn check_catalog(&mut self, _tables: &mut Tables) -> Result<Vec<String>> {
-        table::list_tables(&mut self.connection, &self.server)
+    fn check_catalog(&mut self, _tables: &mut Tables) -> Result<Vec<Relation>> {
+        table::list_relations(&mut self.connection, &self.server)
     }
 
     fn snapshot(

@@ -22,7 +22,7 @@ mod value;
 
 pub(crate) use capture::Binlog;
 pub(crate) use changes::BinlogSource;
-pub(crate) use table::{Reader, table_names};
+pub(crate) use table::{Reader, relations};
 
 /// Applies a statement of the binlog to the table `shop.t` with these columns, and returns their names afterwards.
 /// For the fuzz target.

@@ -3,7 +3,7 @@
 use fault::FaultKind;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
-use streaming_records::SourceColumns;
+use streaming_records::{Relation, SourceColumns};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -74,20 +74,33 @@ impl overlap::SortKey for CurrentRow<'_> {
     }
 }
 
-pub(crate) fn table_names(
+pub(crate) fn relations(
     server: &Server,
     password: Option<&str>,
     wait_policy: &crate::WaitPolicy,
-) -> Result<Vec<String>> {
-    list_tables(&mut Connection::open(server, password, wait_policy)?, server)
+) -> Result<Vec<Relation>> {
+    list_relations(&mut Connection::open(server, password, wait_policy)?, server)
 }
 
-pub(super) fn list_tables(connection: &mut Connection, server: &Server) -> Result<Vec<String>> {
-    let sql = format!(
-        "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND table_type NOT IN ('VIEW', 'SEQUENCE') ORDER BY 1",
-        quote_literal(&server.database)
-    );
-    Ok(connection.query_rows(&sql)?.into_iter().flatten().flatten().collect())
+pub(super) fn list_relations(connection: &mut Connection, server: &Server) -> Result<Vec<Relation>> {
+    let schema = quote_literal(&server.database);
+    let mut query_pairs = |sql: &str| -> Result<Vec<(String, String)>> {
+        let pair = |row: Vec<Option<String>>| Some((row.first()?.clone()?, row.get(1)?.clone()?));
+        Ok(connection.query_rows(sql)?.into_iter().filter_map(pair).collect())
+    };
+    let types = query_pairs(&format!(
+        "SELECT table_name, table_type FROM information_schema.tables WHERE table_schema = {schema} AND table_type <> 'SEQUENCE' ORDER BY 1"
+    ))?;
+    let ids = query_pairs(&format!(
+        "SELECT MIN(table_name), SUM(CRC32(column_name)) FROM information_schema.columns WHERE table_schema = {schema}
+         GROUP BY CAST(table_name AS BINARY)"
+    ))?;
+    let mut ids: std::collections::HashMap<_, _> = ids.into_iter().collect();
+    let describe = |(name, table_type): (String, String)| {
+        let id = ids.remove(&name).unwrap_or_default();
+        Relation::in_schema(&server.database, name, table_type != "VIEW", id)
+    };
+    Ok(types.into_iter().map(describe).collect())
 }
 
 impl Reader {

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use streaming_records::{Bookmark, LogPosition};
+use streaming_records::{Bookmark, LogPosition, Relation};
 use tokio_postgres::RowStream;
 
 use self::decoder::Decoder;
@@ -181,7 +181,7 @@ impl ChangeLog for SlotLog {
         Ok(())
     }
 
-    fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<String>> {
+    fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<Relation>> {
         if !self.has_publication()? {
             return Err(lost("the publication was dropped"));
         }
@@ -196,7 +196,7 @@ impl ChangeLog for SlotLog {
             }
             table.bookmark.fingerprint = current;
         }
-        table::list_tables(&self.catalog)
+        table::list_relations(&self.catalog)
     }
 
     fn snapshot(

@@ -24,4 +24,4 @@ pub(crate) use capture::SlotLog;
 pub(crate) use changes::SlotSource;
 pub use connection::{quote_identifier, quote_literal};
 pub use load::{Column, CopyIn, Session, Target, ValueType};
-pub(crate) use table::{Reader, table_names};
+pub(crate) use table::{Reader, relations};

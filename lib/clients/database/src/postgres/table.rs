@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::pin::Pin;
 
 use futures_util::StreamExt;
-use streaming_records::SourceColumns;
+use streaming_records::{Relation, SourceColumns};
 use tokio_postgres::{CopyOutStream, SimpleQueryMessage};
 
 use super::connection::{Connection, SNAPSHOT, quote_identifier, quote_literal};
@@ -75,19 +75,31 @@ impl overlap::SortKey for CurrentRow<'_> {
     }
 }
 
-pub(crate) fn table_names(
+pub(crate) fn relations(
     server: &Server,
     password: Option<&str>,
     wait_policy: &crate::WaitPolicy,
-) -> Result<Vec<String>> {
-    list_tables(&Connection::open(server, password, TargetSession::Any, wait_policy)?)
+) -> Result<Vec<Relation>> {
+    list_relations(&Connection::open(server, password, TargetSession::Any, wait_policy)?)
 }
 
-pub(super) fn list_tables(connection: &Connection) -> Result<Vec<String>> {
-    let sql = "SELECT CASE WHEN pg_catalog.pg_table_is_visible(c.oid) THEN c.relname::text ELSE n.nspname || '.' || c.relname END
-        FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-        WHERE c.relkind IN ('r','p') AND NOT c.relispartition AND n.nspname !~ '^(pg_|information_schema$)' ORDER BY 1";
-    Ok(connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect())
+pub(super) fn list_relations(connection: &Connection) -> Result<Vec<Relation>> {
+    let sql = "WITH r AS (SELECT c.oid, n.nspname::text, c.relname::text, c.relkind IN ('r','p') AND NOT c.relispartition AS is_table,
+                CASE WHEN pg_catalog.pg_table_is_visible(c.oid) THEN c.relname::text ELSE n.nspname || '.' || c.relname END AS name
+            FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+            WHERE c.relkind IN ('r','p','v','m','f') AND n.nspname !~ '^(pg_|information_schema$)')
+        SELECT name, nspname, relname, is_table, coalesce(parents, '{}'), oid::text FROM r LEFT JOIN (
+            SELECT inhrelid, array_agg(name) AS parents FROM pg_catalog.pg_inherits JOIN r ON r.oid = inhparent GROUP BY 1
+        ) i ON inhrelid = r.oid ORDER BY 1";
+    let parse = |row: &tokio_postgres::Row| Relation {
+        name: row.get(0),
+        schema: row.get(1),
+        local_name: row.get(2),
+        is_table: row.get(3),
+        parents: row.get(4),
+        id: row.get(5),
+    };
+    Ok(connection.query_rows(sql, &[])?.iter().map(parse).collect())
 }
 
 impl Reader {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use capture_stream::{Entry, Problem, TableState, cleaned_columns, now_ms};
+use capture_stream::{ColumnTrace, Decision, Entry, Problem, Selection, TableState, cleaned_columns, now_ms};
 use cli::{Context, Error};
 use database::capture::Followed;
+use streaming_records::Relation;
 
 use super::{Failure, Run, Table};
 use crate::publisher::Publisher;
@@ -15,10 +16,29 @@ const MAX_TABLES: usize = 2000;
 const DROPPED_TABLE_RETENTION_MS: u64 = 7 * 86_400_000;
 
 impl Run<'_> {
-    fn new_table(&self, name: &str, state: TableState) -> cli::Result<Table> {
+    fn settings(&self, name: &str) -> cli::Result<String> {
         let settings = serde_json::to_vec(&(self.rules(name), &self.stream.capture.prefix))
             .invalid("reading the rules")?;
-        Ok(Table { state, settings: files::sha256_hex(&settings)[..16].to_owned(), ..Table::default() })
+        Ok(files::sha256_hex(&settings)[..16].to_owned())
+    }
+
+    fn new_table(&self, name: &str, state: TableState) -> cli::Result<Table> {
+        Ok(Table { state, settings: self.settings(name)?, ..Table::default() })
+    }
+
+    /// Compares the document with the relations, and reports the entries that have begun to match nothing.
+    pub(super) fn select(&mut self, relations: Vec<Relation>) {
+        let (capture, tables) = (self.stream.capture, &self.reader.state.tables);
+        let selection = self
+            .source
+            .select(relations, |relations| Selection::new(capture, relations, &self.state.hidden, tables));
+        for Problem { message, fix, .. } in
+            selection.unmatched.iter().filter(|entry| !self.selection.unmatched.contains(entry))
+        {
+            cli::warn_with_hint(message, fix.as_deref().unwrap_or_default());
+        }
+        self.state.hidden.clone_from(&selection.hidden);
+        self.selection = selection;
     }
 
     /// Continues the tables of the state. `lost` is the reason why none can be continued.
@@ -33,8 +53,15 @@ impl Run<'_> {
             } else {
                 state.bookmark.is_some()
             };
-            let has_changed =
-                state.settings != table.settings || has_new_mode || !self.stream.capture.includes(&name);
+            // The log may still have changes of a table that is gone.
+            let is_selected = match self.selection.tables.get(&name) {
+                None | Some(Decision::Missing(_)) => self.stream.capture.may_include(&name),
+                Some(decision) => matches!(decision, Decision::Publish(_)),
+            };
+            let has_changed = state.settings != table.settings
+                || has_new_mode
+                || !is_selected
+                || ColumnTrace::check(rules, &state.columns, &state.columns).is_err();
             state.stale = state
                 .stale
                 .take()
@@ -81,16 +108,9 @@ impl Run<'_> {
     }
 
     pub(super) fn check_catalog(&mut self) -> Result<(), Failure> {
-        let capture = self.stream.capture;
-        let mut existing: BTreeSet<_> = self.source.check_catalog(&mut self.followed)?.into_iter().collect();
-        // Views are not listed.
-        let views: Vec<_> = capture
-            .named_tables()
-            .filter(|name| !existing.contains(*name) && self.source.is_view(name, &existing))
-            .cloned()
-            .collect();
-        existing.extend(views);
-        existing.retain(|name| capture.includes(name));
+        let relations = self.source.check_catalog(&mut self.followed)?;
+        self.select(relations);
+        let existing: BTreeSet<_> = self.selection.selected().cloned().collect();
         if existing.len() > MAX_TABLES {
             let reason = format!("{} tables are selected, more than {MAX_TABLES}", existing.len());
             return Err(Error::invalid(&self.source.context, reason)
@@ -98,10 +118,18 @@ impl Run<'_> {
                 .into());
         }
         self.publish_changes()?;
-        for name in existing.iter().chain(capture.named_tables()) {
-            if !self.tables.contains_key(name) {
-                let state = TableState { stale: Some("it is new".to_owned()), ..TableState::default() };
-                self.tables.insert(name.clone(), self.new_table(name, state)?);
+        for (name, decision) in self.selection.tables.clone() {
+            let Some(table) = self.tables.get(&name) else {
+                if !matches!(decision, Decision::LeaveOut(_)) {
+                    let state = TableState { stale: Some("it is new".to_owned()), ..TableState::default() };
+                    self.tables.insert(name.clone(), self.new_table(&name, state)?);
+                }
+                continue;
+            };
+            let settings = self.settings(&name)?;
+            if table.settings != settings || matches!(decision, Decision::Withhold(_)) {
+                self.suspend(&name);
+                self.tables.entry(name).or_default().settings = settings;
             }
         }
         let mut absent = Vec::new();
@@ -123,17 +151,16 @@ impl Run<'_> {
 
     /// Handles a table that is gone, or no longer selected.
     fn retire(&mut self, name: &str) -> Result<(), Failure> {
-        let capture = self.stream.capture;
+        let (capture, decision) = (self.stream.capture, self.selection.tables.get(name).cloned());
         let state = self.suspend(name);
         let age_ms = now_ms().saturating_sub(*state.dropped_at_ms.get_or_insert_with(now_ms));
-        if capture.named_tables().any(|named| named == name) {
-            let (message, fix) =
-                ("the document names it, but the database has no such table", "correct `tables` or `rules`");
-            self.stop_table(
-                name,
-                Problem { message: message.to_owned(), fix: Some(fix.to_owned()), transient_since_ms: None },
-            );
-        } else if capture.includes(name) && !state.topic.is_empty() && age_ms < DROPPED_TABLE_RETENTION_MS {
+        if let Some(Decision::Missing(problem)) = decision {
+            self.stop_table(name, problem);
+        } else if decision.is_none()
+            && capture.may_include(name)
+            && !state.topic.is_empty()
+            && age_ms < DROPPED_TABLE_RETENTION_MS
+        {
             state.problem = None;
         } else {
             if let Some(Err(error)) = self.source.log.as_mut().map(|log| log.release(name)) {

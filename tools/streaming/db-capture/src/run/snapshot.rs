@@ -6,8 +6,8 @@ use std::io::Write;
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
-use capture_stream::{Problem, cleaned_columns, now_ms};
-use cli::{Context, Error};
+use capture_stream::{ColumnTrace, Decision, Problem, cleaned_columns, now_ms};
+use cli::Context;
 use database::Warning;
 use database::capture::{Followed, TableSnapshot};
 use kafka::TopicPartition;
@@ -139,6 +139,9 @@ impl Run<'_> {
 
     /// Returns the reason if only a person may start the snapshot.
     fn start_snapshot(&mut self, name: &str) -> cli::Result<Option<String>> {
+        if let Some(Decision::Withhold(problem)) = self.selection.tables.get(name) {
+            return Err(problem.to_error(CONTEXT));
+        }
         let (capture, rules, request) = (self.stream.capture, self.rules(name), self.request(name));
         let Table { state, settings, .. } = &self.tables[name];
         let (is_requested, has_new_settings) = (request != state.request, *settings != state.settings);
@@ -150,13 +153,13 @@ impl Run<'_> {
             hint: "once that has ended, use db-capture resnapshot".to_owned(),
         });
         let (mut rows, sequel) = self.source.snapshot(name, &rules.columns, id, gap).context(CONTEXT)?;
-        if let Some(twin) = admission::find_masked_twin(capture, name, &rows.columns) {
-            return Err(Error::invalid(
-                CONTEXT,
-                format!("it has the columns of {twin}, some of which are masked"),
-            )
-            .hint("give it an entry in `rules`, which may be empty, or exclude it from `tables`"));
-        }
+        admission::check_not_a_twin(&self.selection, name, &rows.columns)?;
+        let unmatched = ColumnTrace::check(rules, &rows.columns, &state.columns)?;
+        rows.warnings.extend(
+            unmatched
+                .into_iter()
+                .map(|problem| Warning { message: problem.message, hint: problem.fix.unwrap_or_default() }),
+        );
         let columns = cleaned_columns(&rules.clean, &rows.columns)?;
         if let Some(change) = admission::find_breaking_change(&state.columns, &rows.columns)
             .filter(|_| !is_requested && !has_new_settings)
