@@ -71,7 +71,8 @@ proved "a snapshot in the order of its key has no late rows, even if it pauses"
 
 for _ in 1 2; do expect 0 transform mask; done
 expect 0 rows masked -J
-assert_records 'length == 100 and all(.key == null and (.payload | fromjson.id | test("^[*]+$")))'
+assert_records 'length == 100 and all(.payload | fromjson.id | test("^[*]+$"))
+  and (map(.key | values) | all(test("^[*]+$")) and sort == unique)'
 changes c <snapshot && changes c <snapshot
 expect 1 kafka-lag pipeline.yaml
 assert_records 'map(select(.status == "fail") | [.check, .target]) == [["rows-rejected", "shop.mask/T"], ["rows-late", "shop.read-hours/R"]]'

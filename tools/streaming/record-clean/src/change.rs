@@ -10,7 +10,6 @@ use crate::Violation;
 use crate::connect_schema::SchemaRewriter;
 use crate::expression;
 use crate::flattened::{self, Markers};
-use crate::key_and_headers::MessagePart;
 use crate::row::{Row, quoted};
 use crate::step::Step;
 
@@ -60,7 +59,7 @@ impl ChangeFormat {
         if !record.fields.iter().any(|field| matches!(&*field.name, "op" | "payload" | "value")) {
             return None;
         }
-        if record.is_message() && record.field("value") == Some("null") {
+        if record.is_tombstone() {
             return Some(Self { op: Op::Delete, is_native: false, is_flattened: false, envelope_path: None });
         }
         let json = record.json();
@@ -88,7 +87,6 @@ pub(crate) struct Change {
     layers: Vec<Row<'static>>,
     pub(crate) before: Option<Row<'static>>,
     pub(crate) after: Option<Row<'static>>,
-    pub(crate) message_parts: Vec<MessagePart>,
     pub(crate) markers: Markers,
     /// Set if `before` or `after` is present but is not an object. Debezium for `MongoDB` sends them as
     /// strings.
@@ -108,10 +106,8 @@ impl Change {
         let envelope = layers.last().unwrap_or(record);
         if format.is_flattened {
             let (markers, row) = Markers::split(envelope);
-            let message_parts =
-                if record.is_message() { MessagePart::find_all(record, &[&row]) } else { Vec::new() };
             let (before, after) = if format.op == Op::Delete { (Some(row), None) } else { (None, Some(row)) };
-            return Some(Self { format, layers, before, after, message_parts, markers, parse_error: None });
+            return Some(Self { format, layers, before, after, markers, parse_error: None });
         }
         let row_images = ["before", "after"].map(|name| envelope.field(name));
         if row_images == [None, None]
@@ -137,43 +133,36 @@ impl Change {
                 .flatten()
                 .for_each(|name| after.set_field(name, UNAVAILABLE_VALUE.to_owned()));
         }
-        let rows: Vec<_> = after.iter().chain(&before).collect();
-        let message_parts =
-            if record.is_message() { MessagePart::find_all(record, &rows) } else { Vec::new() };
-        Some(Self { format, layers, before, after, message_parts, markers: Markers::default(), parse_error })
+        Some(Self { format, layers, before, after, markers: Markers::default(), parse_error })
     }
 
-    /// Returns the `schema` next to the envelope, or that in the key of a tombstone.
+    /// Returns the `schema` next to the envelope.
     pub(crate) fn schema<'a>(&'a self, record: &'a Row) -> Option<&'a str> {
         match self.format.envelope_path {
             Some(["payload"]) => record.field("schema"),
             Some([_, "payload"]) => self.layers[0].field("schema"),
-            Some(_) => None,
-            None => self.message_parts.iter().find_map(MessagePart::schema),
+            _ => None,
         }
     }
 
-    /// Rewrites the `schema` next to the envelope, and those in the key and the headers.
-    pub(crate) fn rewrite_schemas(
-        &mut self,
-        record: &mut Row,
-        value_schema: &mut SchemaRewriter,
-        key_schema: &mut SchemaRewriter,
-    ) {
+    /// Rewrites the `schema` next to the envelope.
+    pub(crate) fn rewrite_schema(&mut self, record: &mut Row, rewriter: &mut SchemaRewriter) {
         match self.format.envelope_path {
-            Some(["payload"]) => value_schema.rewrite(record),
-            Some([_, "payload"]) => value_schema.rewrite(&mut self.layers[0]),
+            Some(["payload"]) => rewriter.rewrite(record),
+            Some([_, "payload"]) => rewriter.rewrite(&mut self.layers[0]),
             _ => {}
         }
-        self.message_parts.iter_mut().for_each(|part| part.rewrite_schema(key_schema));
     }
 
-    /// Returns `after`, `before`, and the columns in the key and the headers.
+    /// Returns `after` and `before`.
     pub(crate) fn rows(&mut self) -> impl Iterator<Item = &mut Row<'static>> {
-        self.after
-            .iter_mut()
-            .chain(&mut self.before)
-            .chain(self.message_parts.iter_mut().flat_map(MessagePart::rows))
+        self.after.iter_mut().chain(&mut self.before)
+    }
+
+    /// Returns the path from the record to the new row.
+    pub(crate) fn row_path(&self) -> Vec<String> {
+        let envelope = self.format.envelope_path.unwrap_or_default().iter().copied();
+        envelope.chain((!self.format.is_flattened).then_some("after")).map(str::to_owned).collect()
     }
 
     pub(crate) fn turn_into_delete(&mut self) {
@@ -184,9 +173,8 @@ impl Change {
         self.before.iter_mut().for_each(|row| row.fields.retain(|field| !is_unavailable(&field.json)));
     }
 
-    /// Writes the `before` and `after` rows, the message key and the headers back into the change record.
+    /// Writes the `before` and `after` rows back into the change record.
     pub(crate) fn write_back<'a>(mut self, record: &mut Row<'a>) {
-        self.message_parts.drain(..).for_each(|part| part.write_back(record));
         let Some(path) = self.format.envelope_path else { return };
         let mut layers: Vec<Row<'a>> = std::mem::take(&mut self.layers);
         self.fill_envelope(layers.last_mut().unwrap_or(record));

@@ -10,7 +10,7 @@ use crate::mask_guard::ColumnEvidence;
 use crate::row::Row;
 use crate::step::{Step, Verdict};
 
-/// Applies a rule to `after`, `before`, and the columns that are repeated in the message's key and headers.
+/// Applies a rule to `after` and `before`.
 pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Result<Verdict, Violation> {
     if let Some(error) = &change.parse_error {
         return Err(error.clone());
@@ -40,7 +40,6 @@ pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Resu
         change.turn_into_delete();
     }
     apply_to_before(step, change, now)?;
-    apply_to_message_parts(step, change, now)?;
     Ok(Verdict::Passed)
 }
 
@@ -144,29 +143,12 @@ pub(crate) fn apply_to_before(step: &mut Step, change: &mut Change, now: DateTim
     apply_to_partial(step, before, now)
 }
 
-/// Applies a rule to the columns in the message's key and headers, without adding new fields to them.
-pub(crate) fn apply_to_message_parts(
+/// Transforms a row that may have only its key. It is neither checked nor filtered, so that no delete is lost.
+pub(crate) fn apply_to_partial(
     step: &mut Step,
-    change: &mut Change,
+    row: &mut Row<'static>,
     now: DateTime,
 ) -> Result<(), Violation> {
-    for row in change.message_parts.iter_mut().flat_map(|part| part.rows()) {
-        if !matches!(step.rule, Rule::Copy(_) | Rule::Format(_) | Rule::Jq(_)) {
-            apply_to_partial(step, row, now)?;
-            continue;
-        }
-        let original_row = row.clone();
-        apply_to_partial(step, row, now)?;
-        let moved_values = original_row.fields.iter().filter(|field| row.field(&field.name).is_none());
-        let moved_values: Vec<_> = moved_values.map(|field| &field.json).collect();
-        row.fields
-            .retain(|field| original_row.field(&field.name).is_some() || moved_values.contains(&&field.json));
-    }
-    Ok(())
-}
-
-/// Transforms a row that may have only its key. It is neither checked nor filtered, so that no delete is lost.
-fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<(), Violation> {
     let has_all_fields = step
         .paths
         .iter()

@@ -2,25 +2,41 @@
 
 use jiff::civil::DateTime;
 use message::change::Op;
-use pipeline::clean::{Hash, Rule};
+use pipeline::clean::{FieldPath, Hash, Rule};
 use ring::hmac;
 
 use crate::change::{Change, ChangeFormat, KnownColumns, column_in};
 use crate::connect_schema::SchemaRewriter;
 use crate::hidden::HiddenFields;
 use crate::key_and_headers::MessagePart;
+use crate::key_guard::KeyGuard;
+use crate::key_layout::KeyLayout;
 use crate::mask_guard::{ColumnEvidence, MaskGuard};
+use crate::message_parts::{MessageParts, split_at_row};
 use crate::row::Row;
 use crate::step::{Step, Verdict, Violation};
 use crate::{change_rules, decimals};
+
+/// The fields of a message, without `ts`, which many rows have too.
+const MESSAGE_FIELDS: [&str; 10] = [
+    "record",
+    "topic",
+    "partition",
+    "offset",
+    "key",
+    "key_b64",
+    "headers",
+    "value",
+    "value_text",
+    "value_b64",
+];
 
 /// The compiled rules, with the state that they keep between records.
 #[derive(Debug)]
 pub(crate) struct Cleaner {
     steps: Vec<Step>,
-    /// For each step that hides `after.COLUMN`, a step that hides the same column in `before`, the key and
-    /// the headers.
-    mirror_steps: Vec<Option<MirrorStep>>,
+    /// For each step that hides `after.COLUMN`, a step that hides the same column in `before`.
+    mirror_steps: Vec<Option<Step>>,
     pub(crate) now: DateTime,
     pub(crate) hidden_fields: HiddenFields,
     known_columns: KnownColumns,
@@ -28,18 +44,13 @@ pub(crate) struct Cleaner {
     key_schema: SchemaRewriter,
     /// True if the last record was a plain row. A tombstone is then treated as a plain row too.
     is_plain_stream: bool,
-    /// The key of the last change message, before and after cleaning.
-    last_key: Option<(String, String)>,
+    key_layout: KeyLayout,
+    /// `None` if the records are not sent on, so that their keys need not identify rows.
+    pub(crate) key_guard: Option<KeyGuard>,
+    /// True if the rules name the columns of a plain row that is the value of a message, and not the message's fields.
+    pub(crate) is_for_values: bool,
     /// Whether a rule has named a field of a change record itself, such as `op` or `after.card`.
     pub(crate) has_used_envelope: bool,
-}
-
-/// A step that applies a rule for `after.COLUMN` to the other copies of that column.
-#[derive(Debug)]
-struct MirrorStep {
-    step: Step,
-    /// False if another rule names `before.COLUMN`.
-    covers_before: bool,
 }
 
 impl Cleaner {
@@ -62,34 +73,46 @@ impl Cleaner {
             HiddenFields::trace(earlier_steps.chain(&steps[index..=index])).paths()
         };
         let origin_paths: Vec<_> = (0..steps.len()).map(origins_of).collect();
-        for (step, origin_paths) in steps.iter_mut().zip(origin_paths) {
+        for (index, origin_paths) in origin_paths.into_iter().enumerate() {
+            let Some((step, later_steps)) = steps[index..].split_first_mut() else { break };
             step.is_sensitive = step.paths.iter().any(|path| hidden_fields.contains(path))
-                || hidden_fields.has_masks && matches!(step.rule, Rule::Jq(_));
-            if let (Rule::Mask(_) | Rule::Hash(_), [path]) = (&step.rule, &step.paths[..]) {
-                step.guard = Some(MaskGuard::new(path.clone(), hidden_fields.paths(), origin_paths));
+                || hidden_fields.has_masks && matches!(step.rule, Rule::Jq(_))
+                || later_steps.iter().any(|later| is_not_kept(step, later));
+            if let ([path], true) = (&step.paths[..], hides_fields(step)) {
+                let mut guard = MaskGuard::new(path.clone(), hidden_fields.paths(), origin_paths);
+                guard.is_lenient = matches!(step.rule, Rule::Drop(_));
+                step.guard = Some(guard);
             }
         }
+        let mut key_layout = KeyLayout::default();
+        key_layout.hidden_columns = hidden_fields.paths().iter().map(|path| split_at_row(path).1).collect();
+        let hides_named_fields = |step: &Step| {
+            hides_fields(step) && step.paths[0].top_level_name() != "ts" || matches!(step.rule, Rule::Keep(_))
+        };
+        let names_message =
+            |step: &Step| step.paths.iter().any(|path| MESSAGE_FIELDS.contains(&path.top_level_name()));
         let mirror_steps = steps.iter().map(|step| mirror_step(step, &steps)).collect::<cli::Result<_>>()?;
         let value_schema = SchemaRewriter::new(steps.iter().map(|step| &step.rule));
         Ok(Self {
             key_schema: value_schema.clone(),
             value_schema,
+            key_layout,
+            key_guard: Some(KeyGuard::new(&steps)),
+            is_for_values: steps.iter().any(hides_named_fields) && !steps.iter().any(names_message),
             steps,
             mirror_steps,
             now,
             hidden_fields,
             known_columns: KnownColumns::default(),
             is_plain_stream: false,
-            last_key: None,
             has_used_envelope: false,
         })
     }
 
     /// Returns a cleaner that only removes the fields that this one masks, hashes or drops.
     pub(crate) fn redactor(&self) -> cli::Result<Self> {
-        Self::new(self.hidden_fields.redaction_rules(), self.now, |_| {
-            Err(cli::Error::invalid("reading rules", "no key"))
-        })
+        let no_key = |_: &Hash| Err(cli::Error::invalid("reading rules", "no key"));
+        Ok(Self { key_guard: None, ..Self::new(self.hidden_fields.redaction_rules(), self.now, no_key)? })
     }
 
     /// Returns whether the redactor can remove all masked values from a record: it must be a readable change
@@ -122,7 +145,7 @@ impl Cleaner {
         self.steps.iter().filter_map(|step| step.dedupe_state.as_ref()).any(|state| state.has_overflowed)
     }
 
-    /// Returns the rule name and guard of each `mask` and `hash`.
+    /// Returns the rule name and guard of each `mask`, `hash` and `drop`.
     pub(crate) fn guards(&self) -> impl Iterator<Item = (&'static str, &MaskGuard)> {
         self.steps.iter().filter_map(|step| Some((step.rule.name(), step.guard.as_ref()?)))
     }
@@ -130,9 +153,34 @@ impl Cleaner {
     pub(crate) fn set_source_columns(&mut self, columns: &streaming_records::SourceColumns) {
         let guards = self.steps.iter_mut().filter_map(|step| step.guard.as_mut());
         guards.for_each(|guard| guard.set_source_columns(columns));
+        self.key_layout.declared_key = columns.key.iter().map(|name| vec![name.clone()]).collect();
     }
 
-    /// Returns the first `mask` or `hash` whose field all rows so far have lacked, unless it seems just optional.
+    /// Names the columns that identify a row, and of which the keys of messages consist.
+    pub(crate) fn declare_key(&mut self, columns: &[FieldPath]) {
+        let in_row = |path: &FieldPath| {
+            column_in("after", path).unwrap_or_else(|| path.clone()).names().map(str::to_owned).collect()
+        };
+        self.key_layout.declared_key = columns.iter().map(in_row).collect();
+    }
+
+    fn may_hide_row_key(&self, change: &Change) -> bool {
+        let KeyLayout { declared_key, hidden_columns, .. } = &self.key_layout;
+        if declared_key.is_empty() {
+            // The only column of a delete is its key.
+            return change.format.op == Op::Delete
+                && change.before.as_ref().is_some_and(|row| row.fields.len() == 1);
+        }
+        let hides_unnamed_fields = || self.steps.iter().any(|step| step.may_hide() && !hides_fields(step));
+        declared_key.iter().any(|column| hidden_columns.contains(column) || hides_unnamed_fields())
+    }
+
+    /// Whether the rules can change the key or a header of a message.
+    pub(crate) fn changes_values(&self) -> bool {
+        self.steps.iter().any(Step::changes_values)
+    }
+
+    /// Returns the first such rule whose field all rows so far have lacked, unless it seems just optional.
     pub(crate) fn unmatched_mask(&self) -> Option<(&'static str, &MaskGuard)> {
         self.guards().find(|(_, guard)| guard.is_likely_wrong(!self.is_plain_stream))
     }
@@ -140,103 +188,165 @@ impl Cleaner {
     /// Applies all rules to a record. Rules remember a row only if it passes, so a rejected row does not make
     /// a later, equal row a duplicate.
     pub(crate) fn clean(&mut self, record: &mut Row) -> Result<Verdict, Violation> {
+        if self.is_for_values && record.is_tombstone() {
+            return self.clean_message(record, None);
+        }
+        let is_plain_message =
+            self.is_for_values && record.is_message() && ChangeFormat::detect(record).is_none();
+        let value = if is_plain_message {
+            record.field("value").and_then(|json| Row::parse(json.as_bytes()).ok())
+        } else {
+            None
+        };
+        let Some(mut value) = value.map(Row::into_owned) else { return self.clean_record(record, None) };
+        let verdict = self.clean_message(record, Some(&mut value))?;
+        record.set_field("value", value.json());
+        Ok(verdict)
+    }
+
+    /// Applies all rules to the `value` of a message, and to the columns in its key and headers.
+    pub(crate) fn clean_message(
+        &mut self,
+        message: &mut Row,
+        value: Option<&mut Row>,
+    ) -> Result<Verdict, Violation> {
+        match value {
+            Some(value) => self.clean_record(value, Some(message)),
+            None => self.clean_record(&mut message.clone(), Some(message)),
+        }
+    }
+
+    /// Learns from a message which columns the keys of tombstones consist of.
+    #[cfg(not(minimal_build))]
+    pub(crate) fn learn_key(&mut self, message: &Row, value: &Row) {
+        let change = ChangeFormat::detect(value).and_then(|format| Change::unwrap_envelope(value, format));
+        MessageParts::find(&mut self.key_layout, &self.steps, Some(message), value, change.as_ref());
+    }
+
+    /// `outer` is the message whose value the record is. The record of a tombstone is the message too.
+    fn clean_record(&mut self, record: &mut Row, outer: Option<&mut Row>) -> Result<Verdict, Violation> {
+        let is_beyond_rules = outer.is_some() && record.is_tombstone();
         let format =
             ChangeFormat::detect(record).filter(|format| !(format.is_tombstone() && self.is_plain_stream));
         let change = format.and_then(|format| Change::unwrap_envelope(record, format));
-        self.is_plain_stream = change.is_none();
-        let verdict = match change {
-            Some(change) => self.clean_change(record, change),
-            None => self.apply_steps(record, None),
+        if !is_beyond_rules {
+            self.is_plain_stream = change.is_none();
+        }
+        change.iter().for_each(|change| self.known_columns.record_names(change));
+        let message = outer.as_deref().map_or_else(|| record.is_message().then_some(&*record), Some);
+        let has_row_key = change.as_ref().is_some_and(|change| self.may_hide_row_key(change));
+        let mut parts = if message.is_some() && self.changes_values() || has_row_key {
+            MessageParts::find(&mut self.key_layout, &self.steps, message, record, change.as_ref())
+        } else {
+            MessageParts::default()
         };
+        let verdict = self.apply_steps(record, change, &mut parts, outer.is_some());
+        if verdict == Ok(Verdict::Passed) {
+            parts.parts.iter_mut().for_each(|part| part.rewrite_schema(&mut self.key_schema));
+            match outer {
+                Some(message) => parts.write_back(message),
+                None if record.is_message() => parts.write_back(record),
+                None => {}
+            }
+        }
         self.steps.iter_mut().for_each(|step| step.finish_record(verdict == Ok(Verdict::Passed)));
         verdict
     }
 
-    fn clean_change(&mut self, record: &mut Row, change: Change) -> Result<Verdict, Violation> {
-        self.known_columns.record_names(&change);
-        let message_key =
-            record.field("key").filter(|_| change.message_parts.iter().any(MessagePart::is_unnamed_key));
-        let Some(message_key) = message_key.map(str::to_owned) else {
-            return self.apply_steps(record, Some(change));
-        };
-        if !change.format.is_tombstone() {
-            let verdict = self.apply_steps(record, Some(change))?;
-            if verdict == Verdict::Passed {
-                self.last_key = record.field("key").map(|cleaned| (message_key, cleaned.to_owned()));
-            }
-            return Ok(verdict);
-        }
-        // The tombstone's key has no column names, so only an earlier change shows whether it repeats a
-        // hidden column.
-        let masks_a_column = self.steps.iter().any(|step| {
-            step.guard.is_some()
-                && step.paths.iter().all(|path| record.field(path.top_level_name()).is_none())
-        });
-        let cleaned_key = match &self.last_key {
-            Some((old, new)) if old == new => None,
-            Some((old, new)) if *old == message_key => Some(new.clone()),
-            _ if masks_a_column => {
-                return Err(Violation::in_row(
-                    "the key of this tombstone names no columns, and may be a masked value",
-                ));
-            }
-            _ => None,
-        };
-        let verdict = self.apply_steps(record, Some(change))?;
-        if let Some(cleaned_key) = cleaned_key.filter(|_| record.field("key") == Some(&message_key)) {
-            record.set_field("key", cleaned_key);
-        }
-        Ok(verdict)
-    }
-
-    fn apply_steps(&mut self, record: &mut Row, mut change: Option<Change>) -> Result<Verdict, Violation> {
-        let now = self.now;
-        let is_tombstone = change.as_ref().is_some_and(|change| change.format.is_tombstone());
+    /// `is_value` tells that the rules do not see the message that has the `parts`.
+    fn apply_steps(
+        &mut self,
+        record: &mut Row,
+        mut change: Option<Change>,
+        parts: &mut MessageParts,
+        is_value: bool,
+    ) -> Result<Verdict, Violation> {
+        let (now, is_tombstone) = (self.now, record.is_tombstone());
         let schema = if is_tombstone { &mut self.key_schema } else { &mut self.value_schema };
-        schema.load(change.as_ref().and_then(|change| change.schema(record)));
-        for (index, (step, mirror)) in self.steps.iter_mut().zip(&mut self.mirror_steps).enumerate() {
-            let verdict = match &mut change {
-                None => step.inspect(record, ColumnEvidence::Complete).and_then(|()| step.apply(record, now)),
-                Some(unwrapped) if self.known_columns.is_for_envelope(step, record, unwrapped) => {
-                    self.has_used_envelope = true;
-                    apply_to_envelope(step, mirror.as_mut(), record, &mut change, now)
+        let key_schema = parts.parts.iter().find_map(MessagePart::schema);
+        schema.load(if is_tombstone {
+            key_schema
+        } else {
+            change.as_ref().and_then(|change| change.schema(record))
+        });
+        for index in 0..self.steps.len() {
+            let (step, mirror) = (&mut self.steps[index], self.mirror_steps[index].as_mut());
+            let rule = Some(step.rule.name());
+            let named = |violation| Violation { rule, ..violation };
+            let decimals = [index, index + 1].map(|index| schema.decimals_before(index));
+            let is_for_row = change
+                .as_ref()
+                .is_some_and(|change| !self.known_columns.is_for_envelope(step, record, change));
+            if is_value && is_tombstone {
+                parts.apply(step, &[], decimals, now).map_err(named)?;
+            } else if let Some(change) = change.as_mut().filter(|_| is_for_row) {
+                let decoded = decimals::decode(step, change.rows(), decimals[0]);
+                if change_rules::apply(step, change, now).map_err(named)? == Verdict::Filtered {
+                    return Ok(Verdict::Filtered);
                 }
-                Some(unwrapped) => {
-                    let decoded = decimals::decode(step, unwrapped, schema.decimals_before(index));
-                    change_rules::apply(step, unwrapped, now).and_then(|verdict| {
-                        decimals::restore(unwrapped, &decoded, schema.decimals_before(index + 1))
-                            .map(|()| verdict)
-                    })
+                decimals::restore(change.rows(), &decoded, decimals[1]).map_err(named)?;
+                if !parts.parts.is_empty() {
+                    parts.apply(step, &change.row_path(), decimals, now).map_err(named)?;
                 }
-            };
-            if verdict.map_err(|violation| Violation { rule: Some(step.rule.name()), ..violation })?
-                == Verdict::Filtered
-            {
-                return Ok(Verdict::Filtered);
+            } else {
+                let sees_parts = !is_value && !parts.parts.is_empty() && record.is_message();
+                let names_parts = step
+                    .paths
+                    .iter()
+                    .any(|path| matches!(path.top_level_name(), "key" | "key_b64" | "headers"));
+                let key_and_headers =
+                    |record: &Row| ["key", "headers"].map(|name| record.field(name).map(str::to_owned));
+                if !(sees_parts && names_parts) {
+                    parts.apply(step, &[], [&[], &[]], now).map_err(named)?;
+                }
+                // A rule may copy the key into the row, so it must see the cleaned one.
+                let written = sees_parts.then(|| {
+                    parts.write_back(record);
+                    key_and_headers(record)
+                });
+                self.has_used_envelope |= change.is_some();
+                if apply_to_record(step, mirror, record, &mut change, now).map_err(named)?
+                    == Verdict::Filtered
+                {
+                    return Ok(Verdict::Filtered);
+                }
+                if written
+                    .is_some_and(|written| names_parts && !is_tombstone || written != key_and_headers(record))
+                {
+                    // What the rules have made of this message says nothing about the next.
+                    *parts = MessageParts::find(
+                        &mut KeyLayout::default(),
+                        &self.steps,
+                        Some(record),
+                        record,
+                        change.as_ref(),
+                    );
+                }
             }
         }
+        let is_change = change.is_some() && !is_tombstone;
         if let Some(mut change) = change {
-            change.rewrite_schemas(record, &mut self.value_schema, &mut self.key_schema);
+            change.rewrite_schema(record, &mut self.value_schema);
             change.write_back(record);
         }
-        Ok(Verdict::Passed)
+        self.key_guard.as_mut().map_or(Ok(Verdict::Passed), |guard| guard.check(parts, record, is_change))
     }
 }
 
 /// Applies a rule to the whole record, and unwraps the result again if it is still a change record.
-fn apply_to_envelope(
+fn apply_to_record(
     step: &mut Step,
-    mirror: Option<&mut MirrorStep>,
+    mirror: Option<&mut Step>,
     record: &mut Row,
     change: &mut Option<Change>,
     now: DateTime,
 ) -> Result<Verdict, Violation> {
-    let Some(mut unwrapped_change) = change.take() else { return Ok(Verdict::Passed) };
+    let Some(mut unwrapped_change) = change.take() else {
+        step.inspect(record, ColumnEvidence::Complete)?;
+        return step.apply(record, now);
+    };
     if let Some(mirror) = mirror {
-        change_rules::apply_to_message_parts(&mut mirror.step, &mut unwrapped_change, now)?;
-        if mirror.covers_before {
-            change_rules::apply_to_before(&mut mirror.step, &mut unwrapped_change, now)?;
-        }
+        change_rules::apply_to_before(mirror, &mut unwrapped_change, now)?;
     }
     let format = unwrapped_change.format;
     let kept_markers =
@@ -263,19 +373,33 @@ fn hides_fields(step: &Step) -> bool {
     matches!(step.rule, Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_))
 }
 
-fn mirror_step(step: &Step, steps: &[Step]) -> cli::Result<Option<MirrorStep>> {
+/// Whether the errors of a step may quote a value that a `later` one removes without naming it.
+fn is_not_kept(step: &Step, later: &Step) -> bool {
+    match (&step.rule, &later.rule) {
+        (Rule::Jq(_), Rule::Keep(_) | Rule::Drop(_)) => true,
+        (_, Rule::Keep(kept)) => step.paths.iter().any(|path| !kept.iter().any(|kept| path.is_within(kept))),
+        _ => false,
+    }
+}
+
+fn mirror_step(step: &Step, steps: &[Step]) -> cli::Result<Option<Step>> {
     let Some(column) = step.paths.first().and_then(|path| column_in("after", path)) else { return Ok(None) };
     let mut hiding_steps = steps.iter().filter(|step| hides_fields(step));
-    let covers_before = !hiding_steps
-        .any(|step| step.paths.iter().any(|path| column_in("before", path).as_ref() == Some(&column)));
+    if hiding_steps
+        .any(|step| step.paths.iter().any(|path| column_in("before", path).as_ref() == Some(&column)))
+    {
+        return Ok(None);
+    }
     let rule = match &step.rule {
         Rule::Mask(ends) => Rule::Mask(ends.values().map(|end| (column.clone(), *end)).collect()),
         Rule::Hash(hash) => Rule::Hash(Hash { fields: vec![column], key: hash.key.clone() }),
         Rule::Drop(_) => Rule::Drop(vec![column]),
         _ => return Ok(None),
     };
-    Ok(Some(MirrorStep { step: Step::new(rule, step.hmac_key.clone())?, covers_before }))
+    Step::new(rule, step.hmac_key.clone()).map(Some)
 }
 
+#[cfg(test)]
+mod message_tests;
 #[cfg(test)]
 mod tests;

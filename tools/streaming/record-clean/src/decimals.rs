@@ -3,8 +3,8 @@
 use pipeline::clean::Rule;
 use serde_json::Value;
 
-use crate::change::{Change, is_unavailable};
-use crate::row::{JsonKind, json_kind};
+use crate::change::is_unavailable;
+use crate::row::{JsonKind, Row, json_kind};
 use crate::step::{Step, Violation};
 
 #[derive(Debug)]
@@ -15,10 +15,14 @@ pub(crate) struct DecodedDecimal<'a> {
 }
 
 /// Replaces the decimals that a step reads by numbers. `columns` are their Kafka Connect schemas.
-pub(crate) fn decode<'a>(step: &Step, change: &mut Change, columns: &'a [Value]) -> Vec<DecodedDecimal<'a>> {
+pub(crate) fn decode<'a, 'r>(
+    step: &Step,
+    rows: impl IntoIterator<Item = &'r mut Row<'static>>,
+    columns: &'a [Value],
+) -> Vec<DecodedDecimal<'a>> {
     let mut decoded = Vec::new();
-    for column in columns.iter().filter(|column| reads_as_number(step, name_of(column))) {
-        for row in change.rows() {
+    for row in rows {
+        for column in columns.iter().filter(|column| reads_as_number(step, name_of(column))) {
             if let Some(encoded) = row.field(name_of(column)).filter(|json| !is_unavailable(json))
                 && let Some(number) = message::change::decode_decimal(column, encoded)
             {
@@ -34,14 +38,15 @@ pub(crate) fn decode<'a>(step: &Step, change: &mut Change, columns: &'a [Value])
 ///
 /// # Errors
 /// Fails if the step has left text in a decimal column, since a reader would take it for Base64.
-pub(crate) fn restore(
-    change: &mut Change,
+pub(crate) fn restore<'r>(
+    rows: impl IntoIterator<Item = &'r mut Row<'static>>,
     decoded: &[DecodedDecimal],
     columns: &[Value],
 ) -> Result<(), Violation> {
-    for column in columns.iter().filter(|column| decoded.iter().any(|decimal| decimal.column == *column)) {
-        let name = name_of(column);
-        for row in change.rows() {
+    for row in rows {
+        for column in columns.iter().filter(|column| decoded.iter().any(|decimal| decimal.column == *column))
+        {
+            let name = name_of(column);
             let Some(json) = row.field(name).filter(|json| !is_unavailable(json)) else { continue };
             let is_unchanged = |decimal: &&DecodedDecimal| decimal.column == column && decimal.number == json;
             if let Some(decimal) = decoded.iter().find(is_unchanged) {

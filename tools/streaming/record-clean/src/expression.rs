@@ -123,6 +123,15 @@ pub(crate) fn starts_with_field(text: &str, name: &str) -> bool {
     split_stages(text).first().and_then(|stage| stage.strip_prefix('.')) == Some(name)
 }
 
+/// Returns the fields of its input that an expression deletes before it changes anything else.
+pub(crate) fn deleted_paths(text: &str) -> Vec<FieldPath> {
+    let stages = split_stages(text).into_iter().filter(|stage| !is_select(stage));
+    stages
+        .take_while(|stage| stage.starts_with("del(") && !stage.contains('|'))
+        .flat_map(find_read_paths)
+        .collect()
+}
+
 fn is_select(stage: &str) -> bool {
     top_level_chars(stage).into_iter().map(|(_, c)| c).filter(|c| !c.is_whitespace()).eq("select".chars())
 }

@@ -43,8 +43,7 @@
 //!
 //! The rules apply to the row inside a change record, in `before` and `after`. This holds for `row_change` of
 //! db-extract(1) and for Debezium's envelope, with or without `payload`, also as the value of a message of
-//! kafka-relay(1). Columns that the key or a header of the message repeats are cleaned there too. Deletes and
-//! truncates are never filtered. bareplane-pipeline(5) has the meaning of each rule.
+//! kafka-relay(1). Deletes and truncates are never filtered. bareplane-pipeline(5) has the meaning of each rule.
 //!
 //! ```console
 //! $ echo '{"op":"d","before":{"id":7,"pin":"2580"},"after":null}' | record-clean --rule 'require: [name]' --rule 'mask: {pin: 0}'
@@ -53,6 +52,19 @@
 //!
 //! A row with `__deleted`, `__op` or Debezium's placeholder is a flattened change, and is treated alike. It keeps
 //! these two fields unless a rule other than `keep` names them.
+//!
+//! # Messages
+//!
+//! Columns that the key or a header of a message repeats are cleaned there too, and a tombstone gets the key of its row. If
+//! the value is a plain row, rules that hide a column may name it as `email` or as `value.email`, but all alike.
+//!
+//! ```console
+//! $ echo '{"record":"message","key":"Ada","value":null}' | record-clean --key name --rule 'upper: [name]'
+//! {"record":"message","key":"ADA","value":null}
+//! ```
+//!
+//! Use `hash` for the columns of a key. If a rule removes or masks one, a warning says so, and changes that would miss their row
+//! or reach another one are rejected. bareplane-pipeline(5) has the details.
 //!
 //! # Masks that match nothing
 //!
@@ -67,7 +79,8 @@
 //! whose parent object is null, and deletes that have only a key do not stop the run. A delete does not say
 //! whether it has only a key: that is assumed if, beside IDs and small numbers, it has at most one column.
 //!
-//! A row is rejected if it spells a masked field in another case, or has it inside a list or a text.
+//! A row is rejected if it spells a masked field in another case, or has it inside a list or a text. The same holds for
+//! `drop`, which otherwise ends the run only if the table lacks the column, and has one with a similar name.
 //!
 //! # Topics
 //!
@@ -76,9 +89,9 @@
 //! `PIPELINE.STEP`, and a second process replaces the first. After a pause longer than Kafka's
 //! `offsets.retention.minutes`, it starts over.
 //!
-//! A message keeps its partition, key and headers. With a `mask` or `hash`, it loses the key and the headers, which may
-//! repeat the value, and tombstones are filtered. Bad rows of topic V go to V.reject, unchanged, with the reason in the
-//! header `error`.
+//! A message keeps its partition, and its key and headers are cleaned. With a `mask` or `hash`, it loses the headers, except those
+//! of a changed key. Bad rows of topic V go to V.reject, unchanged, with the reason in the header `error`: give it only the
+//! readers of V.
 //!
 //! # Counts
 //!
@@ -107,7 +120,7 @@
 //! # Exit status
 //!
 //! 0 all rows are printed, filtered or in the file of `--reject`; 1 more rows were rejected than
-//! `--max-reject` allows; 2 invalid rule or document, a mask that misses its field, or a bad row without
+//! `--max-reject` allows, or a transform with `--until` has rejected a change for its key; 2 invalid rule or document, a mask that misses its field, or a bad row without
 //! `--reject`; 3 reading or writing failed, or interrupted: the rows read so far are printed.
 //!
 //! # Notes
@@ -117,7 +130,8 @@
 
 // `runner::Runner` parses each input line into a `row::Row` and passes it to `cleaner::Cleaner`, which
 // applies one `step::Step` per rule. For a change record, `change` unwraps the envelope and `change_rules`
-// applies each step to the rows inside. The runner holds back output while a `mask_guard::MaskGuard` has not
+// applies each step to the rows inside. `message_parts` applies it to the key and the headers, and `key_guard`
+// judges the resulting key. The runner holds back output while a `mask_guard::MaskGuard` has not
 // yet seen its field.
 mod cast;
 mod change;
@@ -130,8 +144,12 @@ mod expression;
 mod flattened;
 mod hidden;
 mod key_and_headers;
+mod key_guard;
+mod key_layout;
 mod mask_guard;
+mod message_parts;
 mod nested_json;
+mod repeated_value;
 mod row;
 mod runner;
 #[cfg_attr(minimal_build, path = "no_schema.rs")]
@@ -149,7 +167,7 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, MetricsArgs, Out};
 use jiff::Timestamp;
 use jiff::tz::Offset;
-use pipeline::clean::{Hash, Rule};
+use pipeline::clean::{FieldPath, Hash, Rule};
 use pipeline::{Pipeline, SecretRef};
 use ring::hmac;
 use streaming_records::SourceColumns;
@@ -175,6 +193,9 @@ struct Args {
     /// Reject rows that are invalid by this JSON Schema after all rules
     #[arg(long, value_name = "FILE")]
     json_schema: Option<String>,
+    /// Columns that identify a row, and of which the keys of messages consist [default: as the source, the topic or earlier rows show]
+    #[arg(long, value_name = "FIELD", value_delimiter = ',')]
+    key: Vec<FieldPath>,
     /// Key for `hash` rules that name none
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
@@ -260,12 +281,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn clean_input(args: &Args, document: Option<&Pipeline>, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
-    let expected_fields = pipeline::clean::expected_fields(&rules);
+    let expected_fields = expected_fields(&rules);
     let mut cleaner = Cleaner::new(rules, args.now(), |hash| load_hash_key(args, hash))?;
     let columns =
         std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
     if let Some(columns) = columns.filter(|columns| !columns.columns.is_empty()) {
         cleaner.set_source_columns(&columns);
+    }
+    let key = if args.key.is_empty() { input_key(args, document) } else { args.key.clone() };
+    if !key.is_empty() {
+        cleaner.declare_key(&key);
     }
     let mut counts = Counts::default();
     let clean_result = match document {
@@ -282,7 +307,7 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: Vec<Rule>, out: 
             let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
             let result = runner.clean_all(&args.rows, &args.row_input);
             (counts, cleaner) = (runner.counts, runner.cleaner);
-            result
+            result.map(|()| Answer::Yes)
         }
     };
     if cleaner.has_dedupe_overflowed() {
@@ -294,8 +319,8 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: Vec<Rule>, out: 
         cli::info(counts.to_string());
     }
     write_metrics(&args.metrics, &counts)?;
-    clean_result?;
-    let Some(limit) = args.max_reject.filter(|limit| !limit.allows(&counts)) else { return Ok(Answer::Yes) };
+    let answer = clean_result?;
+    let Some(limit) = args.max_reject.filter(|limit| !limit.allows(&counts)) else { return Ok(answer) };
     let max = match limit {
         RejectLimit::Rows(max) => max.to_string(),
         RejectLimit::Percent(max) => format!("{max}%"),
@@ -305,6 +330,31 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: Vec<Rule>, out: 
         counts.rejected_rows, counts.rows_read
     ));
     Ok(Answer::No)
+}
+
+/// Returns the fields that the input must have, with those that a jq expression is to delete from it.
+fn expected_fields(rules: &[Rule]) -> ndjson::FieldNameChecker {
+    let mut fields = pipeline::clean::expected_fields(rules);
+    let may_add_fields = |rule: &&Rule| {
+        matches!(rule, Rule::Jq(_) | Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) | Rule::Default(_))
+    };
+    if let Some(Rule::Jq(text)) = rules.iter().find(may_add_fields) {
+        for path in expression::deleted_paths(text) {
+            // A `FieldPath` is always a valid path.
+            _ = fields.add_field("jq", &path.to_string());
+        }
+    }
+    fields
+}
+
+/// Returns the key of the topic that the step reads, if it is a transform.
+fn input_key(args: &Args, pipeline: Option<&Pipeline>) -> Vec<FieldPath> {
+    let topic = pipeline.and_then(|pipeline| {
+        pipeline
+            .topics
+            .get(&pipeline.transforms.iter().find(|step| Some(&step.name) == args.step.as_ref())?.from)
+    });
+    topic.iter().flat_map(|topic| &topic.key).filter_map(|name| name.parse().ok()).collect()
 }
 
 /// Returns the rules of the pipeline document, then those of `--rule`, then the JSON Schema checks.

@@ -1,10 +1,11 @@
-//! Detects a `mask` or `hash` rule whose field the rows do not have, so that a misspelt name leaks no data.
+//! Detects a `mask`, `hash` or `drop` rule whose field the rows do not have, so that a misspelt name leaks no data.
 
 use ndjson::FieldNameChecker;
 use pipeline::clean::FieldPath;
 use streaming_records::SourceColumns;
 
 use crate::Violation;
+use crate::key_layout::is_id_name;
 use crate::row::{Field, JsonKind, Row, json_kind};
 
 /// The extent to which a row shows which columns its table has.
@@ -17,7 +18,7 @@ pub(crate) enum ColumnEvidence {
     None,
 }
 
-/// Tracks whether the field of one `mask` or `hash` step occurs in the input.
+/// Tracks whether the field of one step occurs in the input.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(crate) struct MaskGuard {
@@ -26,6 +27,8 @@ pub(crate) struct MaskGuard {
     hidden_paths: Vec<FieldPath>,
     /// The field itself, and the fields from which earlier rules derive it.
     origins: Vec<FieldPath>,
+    /// True for `drop`, which often names a field that is gone. Only a similar name then shows a mistake.
+    pub(crate) is_lenient: bool,
     has_matched: bool,
     /// Set if the current row lacks the field. This counts as a miss unless the row is filtered or rejected.
     is_missing_in_row: bool,
@@ -43,6 +46,7 @@ impl MaskGuard {
             path,
             hidden_paths,
             origins,
+            is_lenient: false,
             has_matched: false,
             is_missing_in_row: false,
             has_missed: false,
@@ -90,18 +94,26 @@ impl MaskGuard {
     fn is_absent(&mut self, row: &Row, names: &[&str]) -> Result<bool, String> {
         let Some((name, subpath)) = names.split_first() else { return Ok(false) };
         let Some(json) = row.field(name) else {
-            if row.is_message() {
+            let has_it_as_value = |field: &Field| {
+                field.name.starts_with("value") && has_member(&field.json, subpath.last().unwrap_or(name))
+            };
+            if row.is_message() && (!self.is_lenient || row.fields.iter().any(has_it_as_value)) {
                 self.suggested_name = Some(format!("value.{}", self.path));
                 return Err("the value of this message is not a change record".to_owned());
             }
             let is_variant = |field: &&Field| {
-                normalize_name(&field.name).eq(normalize_name(name)) && !self.is_hidden(&field.name)
+                let is_same = if self.is_lenient {
+                    field.name.eq_ignore_ascii_case(name)
+                } else {
+                    normalize_name(&field.name).eq(normalize_name(name))
+                };
+                is_same && !self.is_hidden(&field.name)
             };
             if let Some(field) = row.fields.iter().find(is_variant).filter(|_| !self.path.is_rare()) {
                 self.suggested_name = Some(field.name.to_string());
                 return Err(format!("this row spells it {}", field.name));
             }
-            if !self.has_matched && !self.has_seen_lookalike && !self.path.is_rare() {
+            if !self.is_lenient && !self.has_matched && !self.has_seen_lookalike && !self.path.is_rare() {
                 self.has_seen_lookalike = self.has_lookalike(row, subpath.last().unwrap_or(name));
             }
             return Ok(true);
@@ -150,6 +162,12 @@ impl MaskGuard {
     /// Whether the rule more likely names a wrong field than an optional one. A change record has all columns.
     pub(crate) fn is_likely_wrong(&self, is_change_stream: bool) -> bool {
         let lacks_column = self.is_source_column.map_or(is_change_stream, |is_column| !is_column);
+        if self.is_lenient {
+            return self.is_unmatched()
+                && lacks_column
+                && self.suggested_name.is_some()
+                && self.path.nested_names().is_empty();
+        }
         self.is_unmatched() && (lacks_column || self.has_seen_lookalike || self.suggested_name.is_some())
     }
 
@@ -212,6 +230,11 @@ fn is_long_number(json: &str) -> bool {
     json.starts_with('"') && json.bytes().filter(u8::is_ascii_digit).count() >= 9 && !json.contains(':')
 }
 
+/// Whether the text of a key looks like an email address or a card, account or phone number.
+pub(crate) fn is_personal(text: &str) -> bool {
+    text.contains('@') || text.bytes().filter(u8::is_ascii_digit).count() >= 9 && !is_uuid(text)
+}
+
 fn is_uuid(text: &str) -> bool {
     text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
 }
@@ -219,9 +242,7 @@ fn is_uuid(text: &str) -> bool {
 /// Whether a field may belong to a key-only row: it looks like an ID, or holds null, 0 or an empty string,
 /// with which Debezium fills the other columns.
 fn may_be_key(field: &Field) -> bool {
-    let name = field.name.to_lowercase();
-    name.ends_with("id")
-        || name.ends_with("key")
+    is_id_name(&field.name)
         || matches!(&*field.json, "null" | "\"\"" | "false" | "0.0")
         || field.json.parse::<i32>().is_ok()
         || is_uuid(field.json.trim_matches('"'))

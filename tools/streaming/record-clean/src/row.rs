@@ -198,6 +198,11 @@ impl<'a> Row<'a> {
             && ["value", "value_text", "value_b64"].iter().any(|name| self.field(name).is_some())
     }
 
+    /// Whether the row is a message without a value.
+    pub(crate) fn is_tombstone(&self) -> bool {
+        self.is_message() && self.field("value") == Some("null")
+    }
+
     /// Returns the row as JSON, without a line feed.
     pub(crate) fn json(&self) -> String {
         let mut line = Vec::new();

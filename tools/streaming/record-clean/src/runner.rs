@@ -10,6 +10,7 @@ use records::Reject;
 use row_options::{InvalidRow, RowInputArgs};
 
 use crate::cleaner::Cleaner;
+use crate::key_guard::KeyGuard;
 use crate::mask_guard::has_more_than_a_key;
 use crate::row::Row;
 use crate::step::{Verdict, Violation};
@@ -166,6 +167,7 @@ impl<'a> Runner<'a> {
             self.held_output.unmatched_since.get_or_insert_with(Instant::now);
             return Ok(());
         }
+        self.cleaner.key_guard.iter_mut().for_each(KeyGuard::report);
         self.counts = self.counts_with_held;
         (self.held_output.input_bytes, self.held_output.unmatched_since) = (0, None);
         let write_result = self.out.write_rows(&self.held_output.rows);
@@ -220,7 +222,8 @@ impl<'a> Runner<'a> {
         let Some(change) = message::change::read(line) else {
             let is_tombstone = message::read(line).is_ok_and(|message| message.value.is_none());
             let Some(record) = Row::parse(line).ok().filter(|_| !is_tombstone) else { return };
-            buffer_row(line);
+            let is_for_value = self.cleaner.is_for_values && record.is_message();
+            buffer_row(record.field("value").filter(|_| is_for_value).map_or(line, str::as_bytes));
             if let Some((_, path @ [_, ..])) = crate::flattened::detect(&record) {
                 let inner = |json: String, name: &&str| {
                     Some(Row::parse(json.as_bytes()).ok()?.field(name)?.to_owned())

@@ -56,7 +56,7 @@ pub(crate) struct Step {
     pub(crate) paths: Vec<FieldPath>,
     /// True if errors must not show the value.
     pub(crate) is_sensitive: bool,
-    /// For `mask` and `hash`: detects a field that the rows do not have.
+    /// For `mask`, `hash` and `drop`: detects a field that the rows do not have.
     pub(crate) guard: Option<MaskGuard>,
     /// For `match`: the regular expression of each field.
     patterns: BTreeMap<FieldPath, Regex>,
@@ -129,7 +129,27 @@ impl Step {
         Ok(step)
     }
 
-    /// Lets the guard of a `mask` or `hash` step look for its field in a row.
+    /// Whether the rule can keep a value from being written.
+    pub(crate) fn may_hide(&self) -> bool {
+        matches!(self.rule, Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_) | Rule::Keep(_) | Rule::Jq(_))
+    }
+
+    /// Whether the rule can change, move or copy a value that a row has.
+    pub(crate) fn changes_values(&self) -> bool {
+        self.may_hide()
+            || matches!(
+                self.rule,
+                Rule::Rename(_)
+                    | Rule::Copy(_)
+                    | Rule::Format(_)
+                    | Rule::Cast(_)
+                    | Rule::Trim(_)
+                    | Rule::Lower(_)
+                    | Rule::Upper(_)
+            )
+    }
+
+    /// Lets the guard of a `mask`, `hash` or `drop` step look for its field in a row.
     pub(crate) fn inspect(&mut self, row: &Row, evidence: ColumnEvidence) -> Result<(), Violation> {
         self.guard.as_mut().map_or(Ok(()), |guard| guard.inspect(row, evidence))
     }

@@ -1,10 +1,11 @@
 //! Runs a transform: cleans the messages of one topic into another, exactly once.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Context, Error};
+use cli::{Answer, Context, Error};
 use kafka::{
     CommittedOffset, Consumer, Event, Isolation, Message, OutgoingMessage, Partitioner, Producer,
     TopicIdentity, TopicPartition,
@@ -17,6 +18,7 @@ use streaming_records::{RecentRows, WindowProgress};
 
 use crate::Args;
 use crate::cleaner::Cleaner;
+use crate::key_and_headers::KEY_HEADERS;
 use crate::row::Row;
 use crate::runner::{Counts, MAX_LINE_BYTES};
 use crate::step::{Verdict, Violation};
@@ -25,6 +27,8 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_BATCH_BYTES: usize = 16 << 20;
 /// A row's size limit unless its topic has another: Kafka's default, less room for the key and the headers.
 const DEFAULT_MAX_BYTES: usize = 1_000_000;
+/// How long the start waits for a row that shows the columns of the keys.
+const MAX_SAMPLE_TIME: Duration = Duration::from_secs(10);
 const RESTART_HINT: &str = "a step with another name starts over";
 
 /// What is committed with the offset of an input partition.
@@ -63,7 +67,7 @@ pub(crate) fn run(
     cleaner: &mut Cleaner,
     expected_fields: FieldNameChecker,
     counts: &mut Counts,
-) -> cli::Result<()> {
+) -> cli::Result {
     let step = pipeline.transforms.iter().find(|step| Some(&step.name) == args.step.as_ref());
     let step =
         step.ok_or_else(|| Error::invalid("reading arguments", "--kafka needs a step of `transforms`"))?;
@@ -88,6 +92,10 @@ pub(crate) fn run(
         .config
         .get("max.message.bytes")
         .and_then(|bytes| bytes.parse::<usize>().ok());
+    if cleaner.changes_values() {
+        learn_key(&connection, &cluster.start_offsets(&partitions).context(&context)?, cleaner, &stop)
+            .context(&context)?;
+    }
     let mut transformer = Transformer {
         step,
         cleaner,
@@ -104,6 +112,7 @@ pub(crate) fn run(
     let consumer =
         Consumer::assigned(&connection, Some(&group), Isolation::Committed, &starts).context(&context)?;
     let mut last_commit_at: Option<Instant> = None;
+    let mut has_lost_changes = false;
     loop {
         transformer.cleaner.now = args.now();
         transformer.read_batch(&consumer).context(&context)?;
@@ -118,6 +127,7 @@ pub(crate) fn run(
             transformer.commit(&producer, &consumer).context(format!("writing topic {}", step.to))?;
             (*counts, last_commit_at) = (transformer.counts, Some(Instant::now()));
         }
+        has_lost_changes |= transformer.report_lost_changes();
         // The closing write reports a failure.
         _ = crate::write_metrics(&args.metrics, counts);
         let is_done = match args.until {
@@ -126,11 +136,54 @@ pub(crate) fn run(
         };
         if is_done {
             cli::warn_missing_fields(&transformer.expected_fields);
-            return Ok(());
+            return Ok(Answer::from(!has_lost_changes || args.until.is_none()));
         } else if stop.is_requested() {
             return Err(Error::unavailable(context, stop.reason()));
         }
     }
+}
+
+/// Shows the cleaner the oldest row of the topic, since the first message of this run may be a tombstone.
+fn learn_key(
+    connection: &kafka::Connection,
+    starts: &BTreeMap<TopicPartition, i64>,
+    cleaner: &mut Cleaner,
+    stop: &StopSignal,
+) -> kafka::Result<()> {
+    let consumer = Consumer::assigned(connection, None, Isolation::Committed, starts)?;
+    let (mut unread, started_at) = (starts.clone(), Instant::now());
+    while !unread.is_empty() && !stop.is_requested() && started_at.elapsed() < MAX_SAMPLE_TIME {
+        match consumer.poll(COMMIT_INTERVAL / 10)? {
+            Event::Message(message) => {
+                let line = key_and_headers(&message, message.headers());
+                if let (Ok(record), Some(Ok(value))) = (Row::parse(&line), message.value().map(Row::parse)) {
+                    cleaner.learn_key(&record, &value);
+                    // A snapshot starts with a truncate, which has no key.
+                    let change = message.value().and_then(message::change::read);
+                    if change.is_none_or(|change| change.row().is_some()) {
+                        break;
+                    }
+                }
+            }
+            Event::PartitionEof(id, _) => _ = unread.remove(&id),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns a message without its value as a record.
+fn key_and_headers<'a>(
+    message: &Message,
+    headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> Vec<u8> {
+    let mut line = Vec::new();
+    message::Writer::default().write(
+        &message::MessageRef { key: message.key(), ..Default::default() },
+        headers,
+        &mut line,
+    );
+    line
 }
 
 fn warn_of_repeats(
@@ -192,6 +245,18 @@ impl Transformer<'_> {
         Ok(())
     }
 
+    /// Warns of the messages that were rejected for their key since the last call. Returns whether there are any.
+    fn report_lost_changes(&mut self) -> bool {
+        let Some(guard) = &mut self.cleaner.key_guard else { return false };
+        guard.report();
+        let Some((count, reason)) = guard.rejected.take() else { return false };
+        cli::warn(format!(
+            "{count} changes go to {}; the last: {reason}",
+            Pipeline::reject_topic(&self.step.from)
+        ));
+        true
+    }
+
     fn check_fields(&mut self, context: &str) -> cli::Result<()> {
         self.expected_fields.check_sample().context(context)?;
         self.cleaner
@@ -199,52 +264,77 @@ impl Transformer<'_> {
             .map_or(Ok(()), |(rule, guard)| Err(guard.unmatched_error(context, rule)))
     }
 
-    /// Returns `None` for a row that is filtered.
-    fn clean(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Violation> {
-        self.expected_fields.observe_row(value);
-        // The parser's message quotes the input.
-        let mut row =
-            Row::parse(value).map_err(|_| Violation::in_row("not a JSON object with unique names"))?;
-        let json = (self.cleaner.clean(&mut row)? == Verdict::Passed).then(|| row.json().into_bytes());
-        if json.as_ref().is_some_and(|json| json.len() > self.max_row_bytes) {
+    /// Returns `None` for a message that is filtered.
+    fn clean(&mut self, message: &Message) -> Result<Option<Pending>, Violation> {
+        let parse = |value| {
+            self.expected_fields.observe_row(value);
+            // The parser's message quotes the input.
+            Row::parse(value).map_err(|_| Violation::in_row("not a JSON object with unique names"))
+        };
+        let mut row = message.value().map(parse).transpose()?;
+        // A header may have a masked value in a form that the rules do not recognize.
+        let has_masks = self.cleaner.hidden_fields.has_masks;
+        let headers = message.headers().filter(|(name, _)| {
+            !has_masks
+                || *name == WindowProgress::HEADER
+                || KEY_HEADERS.iter().any(|header| header.as_bytes() == *name)
+        });
+        let line = key_and_headers(message, headers);
+        let mut record = Row::parse(&line)?;
+        if self.cleaner.clean_message(&mut record, row.as_mut())? == Verdict::Filtered {
+            return Ok(None);
+        }
+        let value = row.map(|row| row.json().into_bytes());
+        if value.as_ref().is_some_and(|json| json.len() > self.max_row_bytes) {
             return Err(Violation::in_row("too large for the topic's max.message.bytes"));
         }
-        Ok(json)
+        let line = record.json();
+        let cleaned = message::read(line.as_bytes()).map_err(|error| Violation::in_row(error.to_string()))?;
+        let headers =
+            cleaned.headers.into_iter().map(|(name, value)| (name.into_owned(), value.map(Cow::into_owned)));
+        Ok(Some(Pending {
+            partition: Some(message.partition()),
+            key: cleaned.key.map(Cow::into_owned),
+            value,
+            time_ms: message.time_ms(),
+            headers: headers.collect(),
+        }))
     }
 
     fn process(&mut self, message: &Message) {
-        let outcome = message.value().map(|value| self.clean(value)).transpose();
+        let outcome = self.clean(message);
         self.positions.entry(message.partition()).or_default().recent.count(false, outcome.is_err());
         self.counts.rows_read += 1;
-        // The key and the headers may repeat a masked value.
+        match outcome {
+            Ok(Some(cleaned)) => {
+                self.counts.rows_written += 1;
+                self.pending.push(cleaned);
+            }
+            Ok(None) => self.counts.filtered_rows += 1,
+            Err(violation) => {
+                self.counts.rejected_rows += 1;
+                self.pending.push(self.reject(message, violation));
+            }
+        }
+    }
+
+    /// Returns the message for the reject topic of the input. Its partition and offset lead to what it leaves out.
+    fn reject(&self, message: &Message, Violation { field, error, .. }: Violation) -> Pending {
         let may_copy = !self.cleaner.hidden_fields.has_masks;
         let headers = message.headers().filter(|(name, _)| may_copy || *name == WindowProgress::HEADER);
-        let mut headers: Vec<_> =
-            headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec))).collect();
-        let (partition, value) = match outcome {
-            Ok(Some(Some(row))) => (Some(message.partition()), Some(row)),
-            Ok(None) if may_copy => (Some(message.partition()), None),
-            Ok(_) => return self.counts.filtered_rows += 1,
-            Err(Violation { field, error, .. }) => {
-                let place = [
-                    ("partition", message.partition().to_string()),
-                    ("offset", message.offset().to_string()),
-                ];
-                let details =
-                    [("error", error)].into_iter().chain(place).chain(field.map(|field| ("field", field)));
-                headers.extend(details.map(|(name, text)| (name.into(), Some(text.into()))));
-                (
-                    None,
-                    message.value().map(|value| {
-                        if value.len() > DEFAULT_MAX_BYTES { &value[..1024] } else { value }.to_vec()
-                    }),
-                )
-            }
-        };
-        self.counts.rows_written += u64::from(partition.is_some());
-        self.counts.rejected_rows += u64::from(partition.is_none());
-        let key = message.key().filter(|_| may_copy).map(<[u8]>::to_vec);
-        self.pending.push(Pending { partition, key, value, time_ms: message.time_ms(), headers });
+        let headers = headers.map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
+        let place =
+            [("partition", message.partition().to_string()), ("offset", message.offset().to_string())];
+        let details = [("error", error)].into_iter().chain(place).chain(field.map(|field| ("field", field)));
+        Pending {
+            partition: None,
+            key: message.key().filter(|_| may_copy).map(<[u8]>::to_vec),
+            value: message
+                .value()
+                .map(|value| if value.len() > DEFAULT_MAX_BYTES { &value[..1024] } else { value }.to_vec()),
+            time_ms: message.time_ms(),
+            headers: headers.chain(details.map(|(name, text)| (name.into(), Some(text.into())))).collect(),
+        }
     }
 
     fn commit(&mut self, producer: &Producer, consumer: &Consumer) -> kafka::Result<()> {

@@ -1,0 +1,176 @@
+//! Keeps a cleaned key from leading a change to another row, and a tombstone from showing a hidden value.
+
+use std::collections::HashMap;
+
+use pipeline::clean::Rule;
+
+use crate::key_and_headers::MessagePart;
+use crate::mask_guard::is_personal;
+use crate::message_parts::MessageParts;
+use crate::repeated_value::RepeatedValue;
+use crate::row::Row;
+use crate::step::{Step, Verdict, Violation};
+
+/// The maximum number of masked keys that are compared.
+const MAX_MASKED_KEYS: usize = 100_000;
+const USE_HASH: &str = "use `hash` for the columns of the key";
+
+/// Judges what the rules have made of keys.
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
+pub(crate) struct KeyGuard {
+    has_masks: bool,
+    may_hide: bool,
+    /// True if the rules take the new rows out of change records, so that no reader applies deletes.
+    ignores_deletes: bool,
+    /// The original of each masked key; `None` if several rows have been written with it.
+    originals: HashMap<String, Option<String>>,
+    /// True if a row has lacked a key's value that a jq expression could not be tried on.
+    has_jq_removed_key: bool,
+    warning: Option<(String, &'static str)>,
+    has_warned: bool,
+    /// The number of records that were rejected for their key, and the reason for the last.
+    pub(crate) rejected: Option<(u64, String)>,
+}
+
+impl KeyGuard {
+    pub(crate) fn new(steps: &[Step]) -> Self {
+        let takes_new_rows = |step: &Step| {
+            let mut last_names = step.paths.iter().filter_map(|path| path.names().last());
+            matches!(step.rule, Rule::Jq(_)) && last_names.any(|name| name == "after")
+        };
+        Self {
+            has_masks: steps.iter().any(|step| matches!(step.rule, Rule::Mask(_) | Rule::Hash(_))),
+            may_hide: steps.iter().any(Step::may_hide),
+            ignores_deletes: steps.iter().any(takes_new_rows),
+            ..Self::default()
+        }
+    }
+
+    /// Checks the key of a record that has passed all rules, and removes it if it would merge plain rows.
+    pub(crate) fn check(
+        &mut self,
+        parts: &mut MessageParts,
+        record: &Row,
+        is_change: bool,
+    ) -> Result<Verdict, Violation> {
+        self.verify_jq(parts, record);
+        let (is_tombstone, is_key_only) = (parts.is_tombstone(), parts.is_key_only);
+        let Some(key) =
+            parts.parts.iter_mut().find(|part| part.is_key() && (is_change || part.is_in_message()))
+        else {
+            return Ok(Verdict::Passed);
+        };
+        let problem = if is_tombstone && self.may_show_hidden_value(key) {
+            Some("the key of this tombstone may be a hidden value; name its columns with --key, or as the topic's `key`".to_owned())
+        } else {
+            self.check_identity(key, is_tombstone, is_key_only && (is_change || is_tombstone), is_change)
+        };
+        match problem {
+            None => Ok(Verdict::Passed),
+            Some(_) if is_tombstone && self.ignores_deletes => Ok(Verdict::Filtered),
+            Some(problem) => {
+                self.rejected =
+                    Some((self.rejected.as_ref().map_or(0, |(count, _)| *count) + 1, problem.clone()));
+                Err(Violation::in_row(problem))
+            }
+        }
+    }
+
+    /// Removes the values that a jq expression may have changed, unless the cleaned record still has them.
+    fn verify_jq(&mut self, parts: &mut MessageParts, record: &Row) {
+        let is_tombstone = parts.is_tombstone();
+        for part in &mut parts.parts {
+            let is_key = part.is_key();
+            for value in part.values.iter_mut().filter(|value| value.is_unverified) {
+                let is_shown = |(_, json): (&str, &str)| {
+                    record
+                        .fields
+                        .iter()
+                        .any(|field| !matches!(&*field.name, "key" | "headers") && field.json.contains(json))
+                };
+                let is_kept = if is_tombstone {
+                    !self.has_jq_removed_key
+                } else {
+                    value.cleaned().is_some_and(is_shown)
+                };
+                if !is_kept {
+                    self.has_jq_removed_key |= is_key;
+                    value.remove();
+                }
+            }
+        }
+    }
+
+    /// Without a mask, a key of unknown columns passes if it looks like a serial number or a code.
+    fn may_show_hidden_value(&self, key: &MessagePart) -> bool {
+        let text = &key.original_text;
+        let is_code = text.contains(|c: char| c.is_ascii_digit()) && !is_personal(text);
+        key.is_unknown && (self.has_masks || self.may_hide && !is_code)
+            || key.values.iter().any(|value| value.is_guess && value.has_changed())
+    }
+
+    /// Returns why the record cannot reach its row, if so.
+    fn check_identity(
+        &mut self,
+        key: &mut MessagePart,
+        is_tombstone: bool,
+        is_key_only: bool,
+        is_change: bool,
+    ) -> Option<String> {
+        // The row of a change record still has a column that was made of the key.
+        let is_needed = |value: &&RepeatedValue| is_tombstone || !is_change || !value.has_derivative;
+        let needed = || key.values.iter().filter(is_needed);
+        if let Some(value) =
+            needed().find(|value| key.is_binary() && value.has_changed() || value.cleaned().is_none())
+        {
+            let (problem, fix) = (
+                format!("the rules remove {} from the key", value.name),
+                if key.is_binary() { "write keys as text" } else { USE_HASH },
+            );
+            self.warning
+                .get_or_insert_with(|| (format!("{problem}, so deletes cannot reach their rows"), fix));
+            if !is_change {
+                // The rest of a composite key would stand for several rows.
+                key.remove();
+            }
+            return is_key_only.then(|| format!("{problem}, so this delete cannot reach its row; {fix}"));
+        }
+        let is_masked = |value: &&RepeatedValue| {
+            value.has_changed() && value.cleaned().is_some_and(|(_, json)| json.starts_with("\"*"))
+        };
+        let name = needed().find(is_masked)?.name.clone();
+        self.warning.get_or_insert_with(|| {
+            (format!("the rules mask {name} in the key, so different rows may get the same key"), USE_HASH)
+        });
+        let masked_key = key.cleaned_text()?;
+        let Some(original) = self.originals.get_mut(&masked_key) else {
+            if self.originals.len() < MAX_MASKED_KEYS {
+                self.originals.insert(masked_key, Some(key.original_text.clone()));
+            }
+            return None;
+        };
+        if original.as_ref() == Some(&key.original_text) {
+            return None;
+        }
+        if is_key_only || is_change && key.has_names() {
+            return Some(format!("with {name} masked, another row has the same key; {USE_HASH}"));
+        }
+        // A key without names may only choose the partition of a change.
+        if is_change {
+            *original = None;
+        } else {
+            key.remove();
+        }
+        None
+    }
+
+    /// Warns once a run if the rules have removed or masked a column of a key.
+    pub(crate) fn report(&mut self) {
+        if let Some((message, hint)) = &self.warning
+            && !std::mem::replace(&mut self.has_warned, true)
+        {
+            cli::warn_with_hint(message, hint);
+        }
+    }
+}
