@@ -32,9 +32,37 @@ pub(crate) fn translate_rules(source: &pipeline::Source) -> Result<Vec<Vec<LineO
     source.clean.iter().map(translate).collect()
 }
 
+/// Returns the names in `drop` and `discard` that `columns` does not confirm. Their regexes may match nothing.
+pub(crate) fn unconfirmed_names(source: &pipeline::Source) -> Vec<String> {
+    let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
+    let mut unconfirmed = Vec::new();
+    for rule in &source.clean {
+        let names = rule.fields().into_iter().map(|path| path.top_level_name().to_owned());
+        unconfirmed.extend(
+            names.filter(|name| is_hiding(rule) && !columns.iter().flatten().any(|column| column == name)),
+        );
+        _ = translate_rule(rule, &mut columns);
+    }
+    unconfirmed
+}
+
+fn is_hiding(rule: &Rule) -> bool {
+    matches!(rule, Rule::Drop(_) | Rule::Discard(_))
+}
+
 /// Translates a rule into operations, or fails if NiFi has no exact equivalent. `columns` holds the row's
 /// current columns, if they are known, and is updated.
 fn translate_rule(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<LineOperation>, String> {
+    if let Some(columns) = columns.as_ref().filter(|_| is_hiding(rule)) {
+        let is_other_case = |path: &&FieldPath| {
+            let mut names =
+                columns.iter().filter(|column| column.eq_ignore_ascii_case(path.top_level_name()));
+            names.clone().next().is_some() && !names.any(|column| column == path.top_level_name())
+        };
+        if let Some(path) = rule.fields().into_iter().find(is_other_case) {
+            return Err(format!("`columns` spells `{path}` in another case"));
+        }
+    }
     match rule {
         Rule::Require(fields) => {
             let missing_regex = |path| Ok(format!("(?!.*{}(?!(?:null|\"\")[,}}]))", key_regex(path)?));
@@ -199,6 +227,20 @@ mod tests {
                 assert!(is_literal(&text), "{text}");
             }
         }
+    }
+
+    #[test]
+    fn a_name_that_hides_something_is_compared_with_the_listed_columns() {
+        assert!(translate("drop: [Pin]", &["id", "pin"]).unwrap_err().contains("another case"));
+        let unconfirmed = |columns: &str| {
+            let document = pipeline::parse(&format!(
+                "{{version: 1, name: a, databases: {{d: {{url: 'sqlite:d'}}}}, topics: {{V: {{}}}}, sources: [{{name: s, from: d,
+                  table: t, to: V, columns: [{columns}], clean: [{{discard: {{kind: [x]}}}}, {{drop: [pin]}}, {{require: [n]}}]}}]}}"
+            ));
+            unconfirmed_names(&document.unwrap().sources[0])
+        };
+        assert_eq!(unconfirmed(""), ["kind", "pin"]);
+        assert_eq!(unconfirmed("kind, pin_code"), ["pin"]);
     }
 
     #[test]
