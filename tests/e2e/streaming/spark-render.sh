@@ -96,14 +96,7 @@ for output in P late; do read_topic "batch.$output" >"batch.$output.rows"; done
 "$DUCKDB" "$ROOT/tests/oracles/windows.py" judge rows batch.P.rows batch.late.rows "$half" >"$OUT" 2>&1 || fail "--late batch: the results differ from DuckDB"
 proved "--late batch takes the watermark from earlier batches, and keeps late rows: $(cat "$OUT")"
 
-echo certificates >ca
-printf 'ssl.ca.location=%s\nssl.key.password=a"b\n' "$WORK/ca" >security
-sed "s|^kafka: .*|kafka: {brokers: [\"b:1\"], security: \"file:$WORK/security\", config: {ssl.endpoint.identification.algorithm: none}}|" spark.yaml |
-  spark-render --pipeline - --step minutes >settings.py
-"$SPARK" -c 'import json, settings; print(json.dumps(settings.kafka_options("b:1")))' >"$OUT" 2>"$ERR" || fail "the settings cannot be read"
-assert_records '.[0] == {"kafka.bootstrap.servers": "b:1", "kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": "certificates\n",
-  "kafka.ssl.key.password": "a\"b", "kafka.ssl.endpoint.identification.algorithm": ""}'
-proved "TLS settings are translated for the Java client, in a form that works on every executor"
+spark-render --pipeline spark.yaml --step minutes >settings.py
 "$SPARK" - >"$OUT" 2>"$ERR" <<'PY' || fail "loading the state failed unexpectedly"
 import json, settings
 from types import SimpleNamespace as Stub

@@ -86,7 +86,8 @@
 //!
 //! # Names
 //! Apart from `sql` and `columns`, no text of the document becomes code. The job reads secrets when it starts, from
-//! where the document says. Kafka settings are those of librdkafka, and are translated for the Java client.
+//! where the document says, and has Spark redact them. Of a file with certificates it passes on only those.
+//! Kafka settings are those of librdkafka, and are translated for the Java client.
 //!
 //! # Jars
 //! Spark downloads the Kafka connector from Maven Central at its start, and where needed hadoop-aws (700 MB), a JDBC

@@ -1,8 +1,9 @@
+import codecs
 import json
 import os
 import re
 import sys
-from typing import Optional
+from pathlib import Path
 
 from py4j.protocol import Py4JJavaError
 from pyspark.sql import SparkSession
@@ -10,6 +11,9 @@ from pyspark.sql import SparkSession
 NAME = f'{STEP["pipeline"]}.{STEP["name"]}'
 DAY_US = 86_400_000_000
 RECENT_ROWS = 1024
+# Spark prints options in plans and errors, unless they have a word such as password, secret or token.
+REDACTION = "spark.sql.redaction.options.regex"
+SECRET_OPTIONS = "(?i)keystore|jaas|credential"
 
 
 def start_session(settings: dict[str, str]) -> SparkSession:
@@ -17,7 +21,9 @@ def start_session(settings: dict[str, str]) -> SparkSession:
     if endpoint := os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL"):
         settings |= {"spark.hadoop.fs.s3a.endpoint": endpoint, "spark.hadoop.fs.s3a.path.style.access": "true",
                      "spark.hadoop.fs.s3a.endpoint.region": os.environ.get("AWS_REGION", "us-east-1")}
-    return SparkSession.builder.appName(NAME).config(map=settings).getOrCreate()
+    spark = SparkSession.builder.appName(NAME).config(map=settings).getOrCreate()
+    spark.conf.set(REDACTION, f"{spark.conf.get(REDACTION)}|{SECRET_OPTIONS}")
+    return spark
 
 
 def start_local_session(settings: dict[str, str]) -> SparkSession:
@@ -39,31 +45,48 @@ def stop_local_session(spark: SparkSession) -> None:
 
 SAME = re.compile(r"security\.protocol|client\.id|ssl\.(?:endpoint.*|cipher.*|key\.password)|sasl\.kerberos\.service\.name|"
                   r"(?:request|session|metadata|fetch|max|retry|reconnect|connections)\..*|compression\.type|linger\.ms|batch\.size")
+SETTING = re.compile(r"[a-z0-9_]+(?:\.[a-z0-9_]+)+|acks|debug|partitioner|retries")
 
 
-def secret(place: Optional[str]) -> str:
-    if place is None:
-        return ""
+def read_text(place: str) -> str:
+    """Reads env:NAME or file:PATH. It may be in UTF-16, and a byte order mark is no part of it."""
     how, where = place.split(":", 1)
-    if how == "env":
-        if where not in os.environ:
-            raise SystemExit(f"the variable {where} is not set")
-        return os.environ[where]
-    with open(where, encoding="utf-8") as file:
-        return file.read()
+    source = f"the variable {where}" if how == "env" else f"the file {where}"
+    try:
+        data = os.environb[os.fsencode(where)] if how == "env" else Path(where).read_bytes()
+        text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+    except KeyError:
+        raise SystemExit(f"{source} is not set") from None
+    except OSError as error:
+        raise SystemExit(f"{source}: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise SystemExit(f"{source} is not text; save a password as UTF-8, and a certificate or key as PEM") from None
+    if not text.strip():
+        raise SystemExit(f"{source} is empty")
+    return text
 
 
-def password_of(place: Optional[str]) -> str:
-    return secret(place).lstrip("\ufeff").rstrip("\r\n")
+def password_of(place: str) -> str:
+    return re.sub(r"\r?\n\Z", "", read_text(place))
+
+
+def pem_blocks(path: str, label: str) -> str:
+    """Returns only the blocks whose label ends so, since one file may have both certificates and a key."""
+    pattern = rf"-----BEGIN ((?:[A-Z]+ )?{label})-----[A-Za-z0-9+/=\s]+-----END \1-----"
+    blocks = [block.group() + "\n" for block in re.finditer(pattern, read_text(f"file:{path}"))]
+    if not blocks:
+        raise SystemExit(f"the file {path} has no {label.lower()} in PEM format")
+    return "".join(blocks)
 
 
 def quoted(text: str) -> str:
-    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+    """A line end would end the text, and the Java client would print the rest in its error."""
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\r", "\\r") + '"'
 
 
 def kafka_options(brokers: str) -> dict[str, str]:
     config = dict(STEP["config"])
-    for line in secret(STEP["security"]).splitlines():
+    for line in read_text(STEP["security"]).splitlines() if STEP["security"] else []:
         name, found, value = line.partition("=")
         if found and not line.lstrip().startswith("#"):
             config[name.strip()] = value.strip()
@@ -80,18 +103,20 @@ def kafka_options(brokers: str) -> dict[str, str]:
             f"org.apache.kafka.common.security.{login}LoginModule required username={quoted(user)} password={quoted(password)};")
     if trusted := config.pop("ssl.ca.location", None):
         # What it says, not where it is: executors have other files.
-        options |= {"kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": secret(f"file:{trusted}")}
+        options |= {"kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": pem_blocks(trusted, "CERTIFICATE")}
     chain, key = config.pop("ssl.certificate.location", None), config.pop("ssl.key.location", None)
     if chain and key:
-        options |= {"kafka.ssl.keystore.type": "PEM", "kafka.ssl.keystore.certificate.chain": secret(f"file:{chain}"),
-                    "kafka.ssl.keystore.key": secret(f"file:{key}")}
+        options |= {"kafka.ssl.keystore.type": "PEM", "kafka.ssl.keystore.certificate.chain": pem_blocks(chain, "CERTIFICATE"),
+                    "kafka.ssl.keystore.key": pem_blocks(key, "PRIVATE KEY")}
     if config.get("ssl.endpoint.identification.algorithm") == "none":
         config["ssl.endpoint.identification.algorithm"] = ""
     for name, value in config.items():
         if SAME.fullmatch(name):
             options[f"kafka.{name}"] = value
         else:
-            print(f"{NAME}: {name} has no name in the Java client, and is not used", file=sys.stderr)
+            # A line of a key in Base64 may end with `=`.
+            shown = name if SETTING.fullmatch(name) else "a line of `security`"
+            print(f"{NAME}: {shown} has no name in the Java client, and is not used", file=sys.stderr)
     return options
 
 
