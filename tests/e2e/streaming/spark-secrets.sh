@@ -32,8 +32,8 @@ printf 'pä ss\n\n' >two-lines
 P=$'\xef\xbb\xbfpä ss\n' expect 0 call '[password_of(place) for place in "env:P file:plain file:marked file:little file:big file:two-lines".split()]'
 assert_records '.[0] == [(range(5) | "pä ss"), "pä ss\n"]'
 echo >empty
-expect 1 call 'password_of("file:empty")' && assert_stderr 'the file empty is empty'
-P='' expect 1 call 'password_of("env:P")' && assert_stderr 'the variable P is empty'
+expect 0 call 'password_of("file:empty")' && assert_stderr 'the file empty is empty'
+P='' expect 0 call 'password_of("env:P")' && assert_stderr 'the variable P is empty'
 for file in der key; do expect 1 call "pem_blocks('$file', 'CERTIFICATE')" && assert_stderr "the file $file .*PEM"; done
 proved "a byte order mark, UTF-16 and one line end are no part of a secret, and an empty one is named"
 

@@ -117,7 +117,7 @@ impl CatalogArgs {
 /// # Errors
 /// Fails if the document is invalid or has no such step, or a variable that it refers to is not set.
 pub fn read_step(file: &cli::Input, step: &str) -> cli::Result<(Location, pipeline::Lake, Pipeline)> {
-    let pipeline = file.parse_document(pipeline::parse)?;
+    let pipeline = pipeline_options::read(file)?;
     let lake = pipeline.sink(step, "lake", |sink| match sink {
         Sink::Lake(lake) => Some(lake),
         _ => None,

@@ -3,12 +3,13 @@
 use fault::{Locate, SecretFiles, SecretRef};
 
 use crate::clean::Rule;
-use crate::{Kafka, Pipeline, Sink};
+use crate::{Kafka, Nifi, Pipeline, Sink, TableRules};
 
 /// The URL parameters of databases and stores that name a file.
 const FILE_PARAMETERS: &str = "sslrootcert sslcert sslkey passfile ssl-ca ssl-cert ssl-key ssl_ca_certs ssl_certfile ssl_keyfile tlsCAFile tlsCertificateKeyFile";
 
-/// Covers all but the section `nifi`, which no step reads: dag-render copies it into the arguments of its tasks.
+/// Leaves out the section `nifi`, which dag-render copies into the arguments of its tasks, and the rules of captures:
+/// db-capture copies a table again when they change, which must not depend on the working directory.
 impl SecretFiles for Pipeline {
     fn map_paths(&mut self, locate: Locate) {
         let nifi_databases: Vec<_> = self.nifi_sources().map(|source| source.from.clone()).collect();
@@ -22,10 +23,7 @@ impl SecretFiles for Pipeline {
             }
         }
         self.kafka.map_paths(locate);
-        let tables = self.captures.iter_mut().flat_map(|capture| capture.rules.values_mut());
-        let rules = tables
-            .flat_map(|table| &mut table.clean)
-            .chain(self.sources.iter_mut().flat_map(|source| &mut source.clean))
+        let rules = (self.sources.iter_mut().flat_map(|source| &mut source.clean))
             .chain(self.transforms.iter_mut().flat_map(|transform| &mut transform.clean));
         rules.for_each(|rule| rule.map_paths(locate));
         for sink in &mut self.sinks {
@@ -45,6 +43,21 @@ impl SecretFiles for Pipeline {
                 }
             }
         }
+    }
+}
+
+impl SecretFiles for Nifi {
+    fn map_paths(&mut self, locate: Locate) {
+        self.password.map_paths(locate);
+        for path in [&mut self.token_file, &mut self.cert_file, &mut self.ca_file].into_iter().flatten() {
+            *path = locate(path);
+        }
+    }
+}
+
+impl SecretFiles for TableRules {
+    fn map_paths(&mut self, locate: Locate) {
+        self.clean.iter_mut().for_each(|rule| rule.map_paths(locate));
     }
 }
 

@@ -86,7 +86,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let pipeline = args.pipeline.parse_document(pipeline::parse)?;
+    let pipeline = pipeline_options::read(&args.pipeline)?;
     let is_selected = |sink: &&Sink| {
         sink.capture().is_some_and(|capture| {
             args.step.as_deref().is_none_or(|step| step == capture || step == sink.name())
@@ -168,15 +168,16 @@ impl Pair<'_> {
                 Ok(())
             }
         };
-        let outcome = SourceTable::open(&self.database, table, selection.rules(table).clone(), state)
-            .and_then(|source| {
-                compare::compare(
-                    &source.cleaned_columns,
-                    &|on_row| source.read(on_row),
-                    &|on_row| self.copy.read(&state.topic, on_row),
-                    pause,
-                )
-            });
+        let mut rules = selection.rules(table).clone();
+        args.pipeline.locate_secrets(&mut rules);
+        let outcome = SourceTable::open(&self.database, table, rules, state).and_then(|source| {
+            compare::compare(
+                &source.cleaned_columns,
+                &|on_row| source.read(on_row),
+                &|on_row| self.copy.read(&state.topic, on_row),
+                pause,
+            )
+        });
         let finding = match outcome {
             Ok(outcome) => EQUAL
                 .pass_if(&target, outcome.is_equal)

@@ -225,7 +225,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for pipeline::Warning { path, message, hint, .. } in warnings {
         cli::warn_with_hint(format!("{path}: {message}"), hint);
     }
+    let nifi = pipeline.nifi.clone();
     let files = render(args, pipeline)?;
+    for (_, content) in files.iter().filter(|_| args.image.is_none()) {
+        pipeline_options::warn_of_relative_paths(&args.pipeline, nifi.clone(), content);
+    }
     // Only systemd's units are several files.
     let place = |path: &Path, name: &str| {
         if args.target == Target::Systemd { path.join(name) } else { path.to_owned() }

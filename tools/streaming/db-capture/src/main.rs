@@ -160,8 +160,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (Command::Check(step) | Command::Run(RunArgs { step, .. }) | Command::Resnapshot { step, .. }) =
         &args.command;
-    let pipeline =
-        step.pipeline.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+    let pipeline = pipeline_options::read(&step.pipeline)?;
     let capture = Stream::find_capture(&pipeline, step.step.as_deref())?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(step.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);

@@ -201,12 +201,14 @@ impl<'a> Run<'a> {
 
     /// Cleans and publishes records that have these columns. If the rules fail, the table stops.
     fn publish(&mut self, name: &str, lines: Vec<u8>, columns: &SourceColumns) -> cli::Result<()> {
-        let table_rules @ TableRules { clean: rules, .. } = self.rules(name);
+        let mut table_rules = self.rules(name).clone();
+        self.args.step.pipeline.locate_secrets(&mut table_rules);
+        let rules = &table_rules.clean;
         let Some(Table { state, publisher: Some(publisher), .. }) = self.tables.get_mut(name) else {
             return Ok(());
         };
         if state.columns != *columns
-            && let Err(error) = ColumnTrace::check(table_rules, columns, &state.columns)
+            && let Err(error) = ColumnTrace::check(&table_rules, columns, &state.columns)
         {
             return self.fail_table(name, error);
         }

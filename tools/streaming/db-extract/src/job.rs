@@ -154,7 +154,7 @@ fn spec_from_args(args: &Args) -> JobSpec {
 }
 
 fn spec_from_document(document: &cli::Input, step: &str) -> cli::Result<JobSpec> {
-    let mut pipeline = document.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+    let mut pipeline = pipeline_options::read(document)?;
     let context = format!("reading {document}");
     let source_names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
     let source = pipeline.sources.into_iter().find(|source| source.name == step).ok_or_else(|| {

@@ -151,11 +151,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args
-        .pipeline
-        .as_ref()
-        .map(|file| file.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections))
-        .transpose()?;
+    let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let connection =
         args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
     let watch_settings = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();

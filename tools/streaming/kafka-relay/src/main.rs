@@ -252,11 +252,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args
-        .pipeline
-        .as_ref()
-        .map(|file| file.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections))
-        .transpose()?;
+    let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let mut job = job::Job::from_args(args, document.as_ref())?;
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(job.deadline))

@@ -40,8 +40,7 @@ pub(crate) struct Reconciler {
 
 impl Reconciler {
     pub(crate) fn open(args: &CommonArgs) -> cli::Result<Self> {
-        let pipeline =
-            args.pipeline.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+        let pipeline = pipeline_options::read(&args.pipeline)?;
         pipeline.spark_errors().iter().for_each(cli::warn);
         let connection = args.brokers.connection(pipeline.kafka.as_ref())?;
         let cluster = connection.cluster_uncommitted().context("connecting")?;

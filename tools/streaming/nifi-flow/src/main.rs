@@ -315,8 +315,7 @@ fn secrets_to_read(should_renew: bool) -> SecretSelection {
 
 impl RenderArgs {
     fn read_pipeline(&self) -> cli::Result<Pipeline> {
-        let mut document =
-            self.pipeline.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+        let mut document = pipeline_options::read(&self.pipeline)?;
         if let Some(kafka) = &mut document.kafka {
             if kafka.takes_platform_login() {
                 kafka.login = self.platform.kafka_login(pipeline::KafkaLogin::new)?;

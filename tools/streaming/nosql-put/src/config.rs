@@ -58,7 +58,7 @@ impl SinkConfig {
 }
 
 fn from_pipeline(document: &Input, step: &str) -> cli::Result<SinkConfig> {
-    let pipeline = document.parse_document(pipeline::parse)?;
+    let pipeline = pipeline_options::read(document)?;
     let nosql = pipeline.sink(step, "store of keys", |sink| match sink {
         Sink::Nosql(nosql) => Some(nosql),
         _ => None,

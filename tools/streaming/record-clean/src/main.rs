@@ -266,11 +266,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args
-        .pipeline
-        .as_ref()
-        .map(|file| file.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections))
-        .transpose()?;
+    let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let rules = load_rules(args, document.as_ref())?;
     if rules.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
         // A jq expression may recurse deeper than the main thread's stack allows.
@@ -394,10 +390,14 @@ fn load_hash_key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
         return Err(Error::invalid("reading rules", "hashing needs a key").hint("--key-file FILE"));
     };
     let context = format!("reading the key {secret}");
-    let mut key_bytes = match &secret {
-        SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).context(&context)?,
-        SecretRef::Env(name) => std::env::var(name).invalid(&context)?.into_bytes(),
-    };
+    let mut key_bytes = cli::read_secret_bytes(&secret)?;
+    // Without the mark, every hash would differ from those that are stored.
+    if [&b"\xef\xbb\xbf"[..], b"\xff\xfe"].iter().any(|mark| key_bytes.starts_with(mark)) {
+        cli::warn_with_hint(
+            format!("the key {secret} starts with a byte order mark, which counts as part of it"),
+            "keep the file as it is; saved in another encoding, it gives other hashes",
+        );
+    }
     while key_bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
         key_bytes.pop();
     }

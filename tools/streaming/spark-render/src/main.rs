@@ -265,6 +265,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (mut document, text) = args
         .pipeline
         .parse_document(|text| pipeline::parse(text).map(|document| (document, text.to_owned())))?;
+    for warning in pipeline::empty_protections(&text) {
+        cli::warn(format!("{}: {warning}", args.pipeline));
+    }
     document.spark.version = args.spark.clone().or(document.spark.version);
     if let Some(kafka) = &mut document.kafka {
         if kafka.takes_platform_login() {
@@ -313,6 +316,7 @@ fn name_requirements(pods @ PodBuilder { name, job, .. }: &PodBuilder) {
 }
 
 fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &mut Out) -> cli::Result {
+    pipeline_options::warn_of_relative_paths(&args.pipeline, document.clone(), &job.python());
     let (default_checkpoint, default_image) =
         (format!("file:/var/lib/bareplane/{}", job.name), document.spark.image());
     job.libraries.extend(args.checkpoint.as_ref().filter(|url| url.starts_with("s3a:")).map(|_| Library::S3));

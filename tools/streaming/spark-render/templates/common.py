@@ -62,7 +62,7 @@ def read_text(place: str) -> str:
     except UnicodeDecodeError:
         raise SystemExit(f"{source} is not text; save a password as UTF-8, and a certificate or key as PEM") from None
     if not text.strip():
-        raise SystemExit(f"{source} is empty")
+        print(f"{NAME}: {source} is empty", file=sys.stderr)
     return text
 
 

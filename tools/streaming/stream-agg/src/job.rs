@@ -120,7 +120,7 @@ impl JobSpec {
     }
 
     fn from_step(file: &cli::Input, step: &str, args: &Args) -> cli::Result<Self> {
-        let pipeline = file.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+        let pipeline = pipeline_options::read(file)?;
         let context = format!("reading {file}");
         let change_paths: Vec<_> =
             pipeline.change_conflicts().into_iter().map(|warning| warning.path).collect();

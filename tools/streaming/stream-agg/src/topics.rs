@@ -57,7 +57,7 @@ impl Topics {
     pub(crate) fn from_args(args: &Args) -> cli::Result<Option<(Self, Connection)>> {
         let usage_error = |reason: &str| Error::invalid("reading arguments", reason);
         let document = match (&args.pipeline, args.kafka) {
-            (Some(file), true) => Some(file.parse_document(pipeline::parse)?),
+            (Some(file), true) => Some(pipeline_options::read(file)?),
             _ => None,
         };
         let step = document.iter().flat_map(|document| &document.windows);

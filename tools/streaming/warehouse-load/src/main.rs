@@ -322,8 +322,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Plan(load_args) => (load_args, false),
         Command::Apply(load_args) => (load_args, true),
     };
-    let document =
-        load_args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
+    let document = load_args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let step = document.as_ref().map(|pipeline| config::find_step(pipeline, load_args)).transpose()?;
     let deadline = load_args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
     let stop = Arc::new(
