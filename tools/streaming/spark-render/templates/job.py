@@ -477,7 +477,8 @@ def count_rows(good: DataFrame, bad: DataFrame, now_us: int) -> dict[str, dict[s
                                        f.count_if(f.col("ts") > now_us + DAY_US).alias("future")).collect()
     if future := sum(row.future for row in counts):
         print(f"{NAME}: rows more than a day ahead of the clock: {future}; they close no other windows", file=sys.stderr)
-    return {row.topic: row.asDict() for row in counts}
+    # Each snapshot repeats the rows of closed windows.
+    return {row.topic: row.asDict() | ({"late": 0} if row.topic in STEP.get("snapshots", []) else {}) for row in counts}
 
 
 def together(parts):

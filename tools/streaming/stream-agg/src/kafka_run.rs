@@ -7,6 +7,7 @@ mod input_order;
 mod output_progress;
 mod reader;
 mod resumption;
+mod snapshot_counts;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -351,6 +352,10 @@ impl Processor<'_> {
         // The marker at the end of a transaction leaves a gap.
         if source.order.has_only_snapshots && message.offset() > source.next_offset {
             stage.engine.observe_time(source.stage_index, source.order.end_snapshot(), &mut |_| {});
+            // The transactions of a transform are not those of the source.
+            if !source.is_transformed {
+                source.snapshots.finish(&mut source.recent);
+            }
         }
         source.next_offset = message.offset() + 1;
         source.is_at_eof = false;
@@ -359,7 +364,14 @@ impl Processor<'_> {
         let is_joined = self.job.parser.joined_topic.as_ref() == Some(&source.id.topic);
         let outcome = self.reader.process(source, is_joined, message, stage)?;
         if !matches!(outcome, Err(RowError::NoRow | RowError::Change(_))) {
-            source.recent.count(matches!(outcome, Ok(Outcome::Late)), outcome.is_err());
+            let is_late = matches!(outcome, Ok(Outcome::Late));
+            if source.order.has_only_snapshots {
+                // A row without a key may have been in another partition the last time.
+                let has_fixed_partition = message.key().is_some() || self.input_partitions.len() == 1;
+                source.snapshots.count(is_late && has_fixed_partition, outcome.is_err());
+            } else {
+                source.recent.count(is_late, outcome.is_err());
+            }
         }
         self.counts.read += 1;
         match outcome {
@@ -433,6 +445,7 @@ impl Processor<'_> {
         {
             let source = &mut self.tasks[task_index].sources[source_index];
             source.is_at_eof = true;
+            source.snapshots.finish(&mut source.recent);
             source.next_offset = source.next_offset.max(offset);
         }
     }
@@ -498,6 +511,7 @@ impl Processor<'_> {
                     || self.topics.until_end
                         && self.initial_end_offsets.get(&source.id) == Some(&source.next_offset)
                 {
+                    source.snapshots.finish(&mut source.recent);
                     let progress_us = source.order.reach_end(source.is_silent(self.topics.idle_timeout));
                     stage.engine.observe_time(source.stage_index, progress_us, &mut |_| {});
                 }
@@ -549,6 +563,7 @@ impl Processor<'_> {
                     parts_topic: self.identities.get(&self.parts_topic).cloned().unwrap_or_default(),
                     order: source.order,
                     recent: source.recent,
+                    snapshots: source.order.has_only_snapshots.then_some(source.snapshots),
                     is_idle: source.activity != Activity::Active,
                     ..source.checkpoint_metadata(&self.fingerprint, latest_us, stage)
                 };
@@ -558,6 +573,10 @@ impl Processor<'_> {
         }
         self.finish_results();
         let mut delete_before = BTreeMap::new();
+        let has_only_snapshots =
+            self.topics.document.as_ref().is_some_and(|document| {
+                self.topics.from.iter().all(|topic| document.has_only_snapshots(topic))
+            });
         for (number, merger) in &mut self.mergers {
             let partition = TopicPartition::new(&self.parts_topic, *number);
             if let Some(snapshot) = merger.snapshot_if_due() {
@@ -568,6 +587,10 @@ impl Processor<'_> {
             }
             if merger.next_offset != merger.committed_offset {
                 merger.committed_offset = merger.next_offset;
+                if has_only_snapshots {
+                    // After `idle`, repeated rows come as late parts. Only the inputs can tell them from lost ones.
+                    merger.metadata.recent.late = 0;
+                }
                 let metadata = serde_json::to_string(&merger.metadata).unwrap_or_default();
                 offsets.insert(partition, CommittedOffset { offset: merger.next_offset, metadata });
             }

@@ -146,7 +146,9 @@
 //! next insert, or after `--idle`; if their rows were in order so far, also at the end of the partition. In a file,
 //! sort them first.
 //!
-//! kafka-lag(1) fails while most of the recent rows of a step were late or rejected.
+//! kafka-lag(1) fails while most of the recent rows of a step were late or rejected. Rows that a source with
+//! `mode: snapshot` repeats do not count: only late rows beyond the size of its earlier snapshots do, and only if the
+//! topic has a key or one partition.
 //!
 //! # Exit status
 //! 0 done, or already complete; 1 more rows were late or rejected than `--max-late` or `--max-reject` allows,

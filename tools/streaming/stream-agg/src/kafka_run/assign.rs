@@ -9,6 +9,7 @@ use kafka::{CommittedOffset, Consumer, TopicPartition};
 use serde::Deserialize;
 
 use super::input_order::InputOrder;
+use super::snapshot_counts::SnapshotCounts;
 use super::source::{Activity, Source, SourceMetadata, now_ms};
 use super::{Processor, Task};
 use crate::merge::{self, Merger, MergerMetadata};
@@ -211,6 +212,7 @@ impl Processor<'_> {
                 stage.engine.observe_time(partition_index, latest_us, &mut |_| {});
             }
         };
+        let document = self.topics.document.as_ref();
         let mut source = Source {
             id: partition.clone(),
             global_index,
@@ -226,12 +228,16 @@ impl Processor<'_> {
             history: VecDeque::new(),
             order: InputOrder::default(),
             recent: metadata.recent,
+            snapshots: if has_committed_offset {
+                metadata.snapshots.unwrap_or_default()
+            } else {
+                SnapshotCounts::new()
+            },
+            is_transformed: document
+                .is_some_and(|document| document.origin_of(&partition.topic) != partition.topic),
         };
-        let has_only_snapshots = self
-            .topics
-            .document
-            .as_ref()
-            .is_some_and(|document| document.has_only_snapshots(&partition.topic));
+        let has_only_snapshots =
+            document.is_some_and(|document| document.has_only_snapshots(&partition.topic));
         source.order.has_only_snapshots = has_only_snapshots;
         if stage.retains_rows() {
             advance_time(stage, metadata.replay_latest_us);

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use streaming_records::RecentRows;
 
 use super::input_order::InputOrder;
+use super::snapshot_counts::SnapshotCounts;
 use crate::merge::PartsMessage;
 use crate::stage::Stage;
 
@@ -44,6 +45,8 @@ pub(super) struct SourceMetadata {
     pub(super) order: InputOrder,
     #[serde(default)]
     pub(super) recent: RecentRows,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) snapshots: Option<SnapshotCounts>,
 }
 
 /// What the mergers know about a partition.
@@ -58,6 +61,7 @@ pub(super) enum Activity {
 }
 
 /// An input partition that is assigned to this member.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Source {
     pub(super) id: TopicPartition,
     /// The index among all input partitions, which is the same for every member.
@@ -78,6 +82,9 @@ pub(super) struct Source {
     pub(super) is_finished: bool,
     pub(super) order: InputOrder,
     pub(super) recent: RecentRows,
+    pub(super) snapshots: SnapshotCounts,
+    /// Whether a transform writes the topic.
+    pub(super) is_transformed: bool,
     /// One entry for each commit: its offset, the latest event time before it, and the latest event time
     /// before the next commit.
     pub(super) history: VecDeque<(i64, Option<i64>, i64)>,
@@ -198,6 +205,8 @@ mod tests {
             history: VecDeque::new(),
             order: InputOrder::default(),
             recent: RecentRows::default(),
+            snapshots: SnapshotCounts::new(),
+            is_transformed: false,
         }
     }
 
