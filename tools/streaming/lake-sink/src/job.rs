@@ -31,6 +31,8 @@ pub(crate) struct Job {
     /// The document and the step, if that copies a capture.
     pub(crate) capture: Option<(Pipeline, Sink)>,
     pub(crate) accepts_gaps: bool,
+    /// The topics to which each run of their source writes its whole table.
+    pub(crate) snapshot_topics: Vec<String>,
 }
 
 /// The source of rows (`--in`).
@@ -185,6 +187,9 @@ impl Job {
                     .hint(format!("there are: {}", several.join(", "))));
             }
         };
+        let has_only_snapshots =
+            |topic: &&String| pipeline.as_ref().is_some_and(|pipeline| pipeline.has_only_snapshots(topic));
+        let snapshot_topics = topics.iter().filter(has_only_snapshots).cloned().collect();
         let schema = args.row_schema.as_ref().map(load_schema).transpose()?;
         let retain = args.retain.or(retain);
         Ok(Self {
@@ -199,6 +204,7 @@ impl Job {
             kafka,
             capture: pipeline.zip(sink),
             accepts_gaps: accept_gaps || args.accept_gap,
+            snapshot_topics,
             schema,
         })
     }

@@ -16,6 +16,7 @@ use streaming_records::SourceColumns;
 pub(crate) use self::fitter::RowFitter;
 use crate::Args;
 use crate::job::{Job, declared_columns};
+use crate::missed_start::MissedStart;
 use crate::row::Row;
 
 /// Writes the rows of topics and partitions to a lake, each offset exactly once.
@@ -62,8 +63,8 @@ pub(crate) trait Loader<'a> {
         Ok(None)
     }
 
-    /// Notes that an open topic has lost messages of a partition from which the lake has none.
-    fn note_missed_start(&mut self, _topic: &str) {}
+    /// Notes that an open topic has lost its oldest messages, which matters to a new table.
+    fn note_missed_start(&mut self, _topic: &str, _missed_start: MissedStart) {}
 
     /// Does the work that follows a regular commit.
     fn after_commit(&mut self) {}

@@ -187,7 +187,8 @@
 //! alone. No records are printed.
 //!
 //! `--check` then also fails for a table that is stopped, lacks rows or has rejects. It fails too for any other table
-//! with a key that was created after messages of its topic had expired, unless `--accept-gap` is given.
+//! with a key that was created after messages of its topic had expired, unless `--accept-gap` is given. The copy of a
+//! source with `mode: snapshot` fails only if a partition had lost all its messages, and only until the next snapshot.
 //!
 //! # Buckets
 //! Credentials, region and endpoint are found as by the AWS CLI, never in the URL, and sessions are renewed.
@@ -217,6 +218,7 @@ mod job;
 mod lines;
 mod loader;
 mod maintain;
+mod missed_start;
 mod parquet;
 mod row;
 #[cfg(not(minimal_build))]

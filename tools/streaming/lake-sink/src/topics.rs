@@ -13,6 +13,7 @@ use process::StopSignal;
 use crate::Args;
 use crate::decode::MessageDecoder;
 use crate::loader::{CommitTrigger, Loader};
+use crate::missed_start::MissedStart;
 use crate::row::recreated_error;
 use crate::topic_identity::{require_same_id, require_same_messages};
 
@@ -95,6 +96,26 @@ pub(crate) fn are_unused(job: &crate::job::Job, args: &Args) -> Option<bool> {
     Some(cluster.end_offsets(&partitions?.concat()).ok()?.values().all(|end| *end == 0))
 }
 
+fn note_missed_starts(
+    loader: &mut dyn Loader<'_>,
+    topics: &[String],
+    start_offsets: &BTreeMap<TopicPartition, i64>,
+    end_offsets: &BTreeMap<TopicPartition, i64>,
+) {
+    let job = loader.run().job;
+    if job.accepts_gaps {
+        return;
+    }
+    for topic in topics {
+        let starts = start_offsets.iter().filter(|(partition, _)| partition.topic == *topic);
+        let ranges: Vec<_> =
+            starts.map(|(partition, start)| (*start, *end_offsets.get(partition).unwrap_or(start))).collect();
+        if let Some(missed_start) = MissedStart::find(&ranges, job.snapshot_topics.contains(topic)) {
+            loader.note_missed_start(topic, missed_start);
+        }
+    }
+}
+
 fn unread_offsets(states: &States) -> BTreeMap<TopicPartition, i64> {
     states
         .iter()
@@ -156,6 +177,7 @@ impl TopicReader<'_> {
             cluster.end_offsets(&partitions)
         };
         let end_offsets = end_offsets.map_err(map_kafka_error(context))?;
+        note_missed_starts(loader, topics, &start_offsets, &end_offsets);
         let mut partition_states = BTreeMap::new();
         let mut last_message_offsets = BTreeMap::new();
         for partition in partitions {
@@ -192,9 +214,6 @@ impl TopicReader<'_> {
                 Some(stored_offset) => stored_offset.max(start_offset),
                 None => start_offset,
             };
-            if stored_offset.is_none() && start_offset > 0 {
-                loader.note_missed_start(&partition.topic);
-            }
             let end_offset = end_offset.filter(|_| args.until.is_some());
             partition_states
                 .insert(partition, PartitionState { name, next_offset, end_offset, is_at_eof: false });

@@ -12,10 +12,10 @@ use streaming_records::LakeFile;
 use super::continuity::Continuity;
 use super::inference::{Inferred, declared_schema, infer};
 use super::key_moves::{KeyMoves, Release};
-use super::maintain::{MISSED_START, MISSED_START_FIX, MISSED_START_REASON};
 use super::topic_writer::{NEW_TABLE_HINT, Outcome, RowPolicy, TopicWriter, invalid, needs_key};
 use crate::Args;
 use crate::loader::{CommitTrigger, Loader, RunState};
+use crate::missed_start::MissedStart;
 use crate::row::{Row, RowOrigin, SampleRows};
 
 /// The number of times in a row that a commit is put off, because a change waits for its old row.
@@ -49,8 +49,8 @@ struct TopicState {
     postponements: u32,
     continuity: Continuity,
     partition_count: usize,
-    /// Whether messages had expired before the table got its first one.
-    has_missed_start: bool,
+    /// The messages that had expired before the table got its first one.
+    missed_start: Option<MissedStart>,
     key_moves: KeyMoves,
 }
 
@@ -368,9 +368,10 @@ impl<'a> IcebergLoader<'a> {
             return Ok(());
         };
         self.run.sync_rejects()?;
-        if std::mem::take(&mut state.has_missed_start) && writer.has_key {
-            cli::warn_with_hint(format!("{}: {MISSED_START_REASON}", state.name), MISSED_START_FIX);
-            writer.target.table.set_property(MISSED_START, "true".to_owned());
+        if let Some(missed_start) = state.missed_start.take()
+            && writer.has_key
+        {
+            missed_start.record(&state.name, &mut writer.target.table);
         }
         let offsets = std::mem::take(&mut state.pending);
         let result = writer.commit(offsets.clone());
@@ -438,10 +439,10 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         Ok(())
     }
 
-    fn note_missed_start(&mut self, topic: &str) {
+    fn note_missed_start(&mut self, topic: &str, missed_start: MissedStart) {
         let new_tables =
             self.topics.iter_mut().filter(|state| state.name == topic && state.committed.is_empty());
-        new_tables.for_each(|state| state.has_missed_start = !self.run.job.accepts_gaps);
+        new_tables.for_each(|state| state.missed_start = Some(missed_start));
     }
 
     fn close_topics(&mut self) -> cli::Result<()> {

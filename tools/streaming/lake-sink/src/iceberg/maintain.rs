@@ -5,23 +5,14 @@ use std::time::UNIX_EPOCH;
 use cli::{Answer, Context, Error, Out};
 use lake::iceberg::{self, Catalog, Compaction, Table};
 use process::StopSignal;
-use records::{Finding, Rule, Severity, Status};
+use records::{Finding, Severity, Status};
 use streaming_records::LakeMaintenance;
 
-use crate::Args;
 use crate::job::Job;
+use crate::{Args, missed_start};
 
 /// The number of times that a partition is compacted again, if a writer has changed it meanwhile.
 const MAX_COMPACTION_ROUNDS: u32 = 3;
-
-/// The property of a table with a key whose topic had lost its oldest messages when the table was created.
-pub(super) const MISSED_START: &str = "bareplane.missed-start";
-pub(super) const MISSED_START_REASON: &str =
-    "the table was created after messages of its topic had expired, so it may lack rows";
-pub(super) const MISSED_START_FIX: &str =
-    "have the source send all rows again, as `resnapshot` does; then use `accept_gaps: true` or --accept-gap";
-const INCOMPLETE: Rule =
-    Rule::new("lake-sink", "copy-incomplete", Severity::High, MISSED_START_REASON).fix(MISSED_START_FIX);
 
 /// Compacts and expires each selected table, and prints a record for each. One that fails does not stop the
 /// others.
@@ -122,9 +113,10 @@ pub(crate) fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) ->
             reference: None,
         };
         if !job.accepts_gaps
-            && table.as_ref().is_ok_and(|table| table.metadata().properties.contains_key(MISSED_START))
+            && let Ok(table) = &table
         {
-            findings.push(INCOMPLETE.finding(&name, Status::Fail));
+            let has_only_snapshots = job.snapshot_topics.iter().any(|topic| Some(&**topic) == table.topic());
+            findings.extend(missed_start::check(&name, table, has_only_snapshots)?);
         }
         let files = match table.and_then(|table| table.check()) {
             Err(error @ iceberg::Error::Storage(lake::Error::Corrupt { .. })) => {
