@@ -75,6 +75,8 @@ pub(crate) struct ScanOptions<'a> {
     /// Whether this is the run's last scan, so that the unread bytes of missing files count as lost
     /// immediately.
     pub(crate) is_last: bool,
+    /// Whether the limit on open files is too low to keep every active file open.
+    pub(crate) closes_quiet_files: bool,
 }
 
 /// Data that was deleted or truncated before it was read.
@@ -139,7 +141,7 @@ impl Log {
         self.segments.iter_mut().for_each(|segment| segment.name = None);
         let indices: HashMap<Inode, usize> = self.identities().zip(0..).collect();
         let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
-        let mut unmatched_files = Vec::new();
+        let (mut unmatched_files, mut was_closed) = (Vec::new(), false);
         for file in files {
             match index_of(file).map(|index| &mut self.segments[index]) {
                 Some(segment) if segment.is_tracking(&file.inode) => {
@@ -152,6 +154,7 @@ impl Log {
                                 .is_ok_and(|metadata| segment.is_same_file(&Inode::from_metadata(&metadata)))
                         };
                         segment.file = File::open(&file.path).ok().filter(is_same);
+                        was_closed = true;
                     }
                     segment.update_location(file.path.clone(), file.inode);
                 }
@@ -198,7 +201,22 @@ impl Log {
         }
         self.losses.changed_files += u64::from(self.update_completeness());
         self.release_files(options);
+        if options.closes_quiet_files {
+            self.close_quiet_file(was_closed);
+        }
         std::mem::take(&mut self.losses)
+    }
+
+    /// Closes the active file if it has no new lines. The next scan must find it again, as after a restart.
+    fn close_quiet_file(&mut self, was_closed: bool) {
+        let current = self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path));
+        if let Some(segment) = current
+            && (was_closed || segment.is_idle_for(RENAMED_IDLE_TIMEOUT))
+            && segment.measure().is_ok()
+            && segment.bytes == segment.position.offset
+        {
+            (segment.file, segment.is_awaited) = (None, true);
+        }
     }
 
     /// Checks whether the container that writes this log has ended, and returns whether that has changed.

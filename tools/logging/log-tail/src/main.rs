@@ -31,6 +31,8 @@
 //! `--from end` skips the complete lines that exist at the first run, and saves this position in `--state`
 //! at once. Later runs continue from there, and read logs that appeared since from their beginning.
 //!
+//! Logs stay open. If they come near the hard limit on open files, the quiet ones are closed and checked once a second.
+//!
 //! # Rotation
 //! Older files of `app.log` are known by their names: `app.log.1`, `app.1.log`, `app.log-20260131`,
 //! `app.2026-01-31.3.log` and the kubelet's, also compressed with gzip, zstd, xz, bzip2, lz4 or zip. They are beside

@@ -27,6 +27,7 @@ const QUIET_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between writes of the metrics file.
 const METRICS_INTERVAL: Duration = Duration::from_secs(15);
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Tailer<'a> {
     args: &'a Args,
     host: String,
@@ -48,6 +49,8 @@ pub(crate) struct Tailer<'a> {
     has_only_containers: bool,
     /// Whether something may change, or may have changed, that only a scan finds.
     needs_scan: bool,
+    /// Whether the last scan has found more logs than can stay open.
+    closes_quiet_files: bool,
 }
 
 /// What a pass over the logs has left unread.
@@ -114,6 +117,7 @@ impl<'a> Tailer<'a> {
             from_end,
             has_only_containers: false,
             needs_scan: false,
+            closes_quiet_files: false,
         })
     }
 
@@ -162,7 +166,8 @@ impl<'a> Tailer<'a> {
                 self.measure_logs().map(|()| Backlog::Deferred)?
             };
             let has_more = backlog == Backlog::Ready;
-            if events.intersects(ReadFlags::OPEN | ReadFlags::CLOSE_WRITE) {
+            // Checking a closed file opens it, which is the next event. The scans check those.
+            if events.intersects(ReadFlags::OPEN | ReadFlags::CLOSE_WRITE) && !self.closes_quiet_files {
                 events = ReadFlags::empty();
                 self.note_ended_containers();
             }

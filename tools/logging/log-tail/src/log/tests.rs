@@ -25,6 +25,7 @@ fn scan(log: &mut Log) -> Losses {
         from_end: false,
         max_deleted_bytes: u64::MAX,
         is_last: false,
+        closes_quiet_files: false,
     };
     let files = Directories::default().files_of(&log.path, &[], &log.schemes);
     Losses { changed_files: 0, ..log.scan(&files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }

@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use rustix::process::{Resource, getrlimit};
+
 use super::{Tailer, warn_once};
 use crate::directories::Directories;
 use crate::log::{Log, Losses, ScanOptions};
@@ -53,12 +55,14 @@ impl Tailer<'_> {
             .filter(|directory| !directory.as_os_str().is_empty());
         let (host, max_deleted_bytes, from_end) =
             (&*self.host, self.args.max_deleted_bytes.bytes, self.from_end);
+        self.closes_quiet_files = !fits_open_file_limit(matched_paths.len());
         let options = ScanOptions {
             host,
             temp_dir: temp_dir.unwrap_or(Path::new(".")),
             from_end,
             max_deleted_bytes,
             is_last,
+            closes_quiet_files: self.closes_quiet_files,
         };
         let mut directories = Directories::default();
         let files = discovery::list_files(
@@ -105,9 +109,21 @@ impl Tailer<'_> {
         self.state.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path));
         self.has_only_containers = self.state.logs.iter().all(|log| container::is_container_log(&log.path));
         self.needs_scan = self.unreadable_count > 0
+            || self.closes_quiet_files
             || self.watcher.watch_error.is_some()
             || self.state.logs.iter().any(Log::needs_scans);
         self.report_watch_error();
+        self.report_open_file_limit();
+    }
+
+    fn report_open_file_limit(&mut self) {
+        let message = "too many logs for the limit on open files; quiet ones are checked once a second";
+        if self.closes_quiet_files
+            && self.args.until.is_none()
+            && self.logged_warnings.insert(message.to_owned())
+        {
+            cli::warn_with_hint(message, "raise the hard limit: ulimit -Hn, or LimitNOFILE in a unit");
+        }
     }
 
     fn report_watch_error(&mut self) {
@@ -122,6 +138,12 @@ impl Tailer<'_> {
             self.watcher.watch_error = Some(error);
         }
     }
+}
+
+/// Whether all logs can stay open, with a reserve for rotated files, the spool and the pipeline.
+fn fits_open_file_limit(log_count: usize) -> bool {
+    let needed_files = (log_count + log_count / 4 + 32) as u64;
+    getrlimit(Resource::Nofile).current.is_none_or(|limit| needed_files <= limit)
 }
 
 fn is_deleted(file: &std::fs::File) -> bool {
