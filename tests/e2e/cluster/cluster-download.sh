@@ -79,6 +79,26 @@ echo '# edited' >>remote/platform.downloads/calico-v3.99.1.yaml
 expect 1 unshare --net cluster-download --only calico remote/platform.yaml
 proved "a copy works without a network, and is verified again"
 
+expect 0 unshare --net cluster-download --only addons remote/platform.yaml
+assert_stderr "could not be compared"
+expect 0 download --only addons
+[ ! -s "$ERR" ] || fail "an unchanged chart gets a message: $(cat "$ERR")"
+saved=$(sha256sum <www/web-1.2.3.tgz | cut -c1-64)
+echo 'replicas: 2' >chart/values.yaml && helm package -d www chart >/dev/null && helm repo index www
+for _ in 1 2; do
+  expect 0 download --only addons
+  assert_stderr "addons/web: the repository now has another chart"
+  assert_records ".[0].sha256 == \"$saved\""
+done
+sed "s/chart: web,/& sha256: '$saved',/" site/platform.yaml >pinned.yaml
+expect 0 download --only addons --snapshot pinned.yaml
+[ ! -s "$ERR" ] || fail "a pinned chart gets a message: $(cat "$ERR")"
+rm site/platform.downloads/addon-web-1.2.3.tgz
+jq '.downloads |= with_entries(select(.key | endswith(" web 1.2.3") | not))' remote/platform.lock >site/platform.lock
+expect 0 download --only addons
+cmp site/platform.downloads/addon-web-1.2.3.tgz www/web-1.2.3.tgz || fail "the hint does not lead to the new chart"
+proved "a chart that is published again is named in each run, until the user takes it or pins the saved one"
+
 expect 0 unshare --net cluster-download --only kubernetes-key remote/platform.yaml
 assert_stderr "the saved kubernetes-key has expired"
 cp other.asc $key

@@ -47,7 +47,9 @@ impl<'a> Fetcher<'a> {
     /// Any failure of a server counts as unavailable: a proxy or firewall may have given the response.
     pub(crate) fn fetch(&self, artifact: &Artifact) -> Result<Fetched> {
         let urls = match &artifact.source {
-            Source::Chart { name, repo, version } => return self.pull_chart(name, repo.as_deref(), version),
+            Source::Chart { name, repo, version } => {
+                return self.pull_chart(name, repo.as_deref(), version, TIMEOUT);
+            }
             Source::Urls(urls) => &urls[..],
             Source::File(_) => &[],
         };
@@ -112,7 +114,13 @@ impl<'a> Fetcher<'a> {
             .map_or(Proxy::Direct, Proxy::Forced)
     }
 
-    fn pull_chart(&self, name: &str, repo: Option<&str>, version: &str) -> Result<Fetched> {
+    pub(crate) fn pull_chart(
+        &self,
+        name: &str,
+        repo: Option<&str>,
+        version: &str,
+        timeout: Duration,
+    ) -> Result<Fetched> {
         let context = format!("downloading the chart {name} with helm");
         let directory = tempfile::tempdir().context(&context)?;
         let mut helm = Command::new("helm");
@@ -133,7 +141,7 @@ impl<'a> Fetcher<'a> {
             Proxy::Environment(_) => {}
         }
         let output =
-            process::run(helm.args(["--", name]), &RunOptions::with_timeout(TIMEOUT)).context(&context)?;
+            process::run(helm.args(["--", name]), &RunOptions::with_timeout(timeout)).context(&context)?;
         let archive = directory.path().read_dir().context(&context)?.flatten().next();
         let Some(archive) = archive.filter(|_| output.exit.success()) else {
             return Err(Error::unavailable(context, String::from_utf8_lossy(&output.stderr).trim())

@@ -1,7 +1,7 @@
 //! Downloads and verifies the signing keys and manifests that a cluster needs.
 //!
 //! cluster-up(1) runs it for what it lacks. Run it yourself for a site without internet:
-//! it saves everything beside the document, and later runs use these files without any
+//! it saves everything beside the document, and later runs use these files and need no
 //! network. Take the document, its lock file and the directory to the site.
 //!
 //! ```sh
@@ -45,6 +45,10 @@
 //! key that has expired is downloaded again. If that fails, or brings another key, the
 //! saved one stays, and a message says what to do.
 //!
+//! A saved chart stays in use if its version is published again, with a warning. For that
+//! it is compared with its repository, for at most 30 seconds in all, unless the add-on
+//! has a `sha256`.
+//!
 //! # Files
 //!
 //! For `platform.yaml`: `platform.lock` and `platform.downloads/`, in its directory.
@@ -72,6 +76,7 @@ mod trust;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
@@ -84,6 +89,8 @@ use crate::fetch::Fetcher;
 use crate::lock::Lock;
 
 const MAX_FILE_BYTES: u64 = 64 << 20;
+/// The time for comparing all saved charts with their repositories, which a site's firewall may never answer for.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Parser)]
 struct Args {
@@ -127,6 +134,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         target: std::path::absolute(args.out.as_ref().unwrap_or(&saved)).invalid("reading --out")?,
         saved,
         is_recording: args.out.is_none(),
+        comparison_time_left: COMPARISON_TIMEOUT,
     };
     let (mut answer, mut errors) = (Answer::Yes, Vec::new());
     for artifact in artifact::list(&platform, args)? {
@@ -152,6 +160,7 @@ struct Store<'a> {
     /// The directory for new downloads.
     target: PathBuf,
     is_recording: bool,
+    comparison_time_left: Duration,
 }
 
 impl Store<'_> {
@@ -224,8 +233,39 @@ impl Store<'_> {
             let context = format!("writing {}", path.display());
             std::fs::create_dir_all(&self.target).context(&context)?;
             files::replace(&path, content, &files::Attributes::mode(0o644)).context(context)?;
+        } else if artifact.pinned.is_empty() {
+            self.compare_chart(artifact, &path, &files::sha256_hex(content));
         }
         Ok(Ok(record(&path, content, verified_by)))
+    }
+
+    /// Warns if a saved chart was published again under its version. The saved one stays in use.
+    fn compare_chart(&mut self, artifact: &Artifact, path: &Path, saved_checksum: &str) {
+        let Source::Chart { name, repo, version } = &artifact.source else { return };
+        let started_at = Instant::now();
+        let published = self.fetcher.pull_chart(name, repo.as_deref(), version, self.comparison_time_left);
+        self.comparison_time_left = self.comparison_time_left.saturating_sub(started_at.elapsed());
+        match published {
+            Ok(chart) if files::sha256_hex(&chart.content) == saved_checksum => {}
+            Ok(_) => cli::warn_with_hint(
+                format!(
+                    "{}: the repository now has another chart as {version}; the saved one is used",
+                    artifact.name
+                ),
+                format!(
+                    "to take the new one, remove {} and its entry in {}; to keep this one, give the add-on `sha256: {saved_checksum}`",
+                    path.display(),
+                    self.lock
+                ),
+            ),
+            Err(error) => {
+                cli::info(format!(
+                    "{}: the saved chart is used, and could not be compared with its repository",
+                    artifact.name
+                ));
+                cli::verbose(error.to_string());
+            }
+        }
     }
 
     /// Downloads a key whose saved copy has expired. A running cluster needs no valid key, so a failure is only a
