@@ -49,7 +49,7 @@ proved "the status is green"
 
 for name in ZABBIX_PASSWORD ELASTIC_PASSWORD; do
   expect 2 env "$name=mistyped" cluster-up apply --part monitoring,logging platform.yaml
-  assert_stderr "refused before any change"
+  assert_stderr "the run will end early unless"
 done
 sed 's|/image-update:|&0|' platform.yaml >mistyped.yaml
 expect 1 env CHARTS_TOKEN=mistyped cluster-up plan --part updates mistyped.yaml

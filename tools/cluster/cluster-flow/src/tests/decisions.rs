@@ -415,3 +415,23 @@ fn a_firewall_is_confirmed_only_after_a_new_login() {
         assert_eq!([summary, lab.ran("confirm apply"), lab.ran("rollback apply")], expected);
     }
 }
+
+#[test]
+fn a_server_that_refuses_its_login_does_not_hold_up_the_cluster() {
+    let lab = Lab::bare();
+    std::fs::write(lab.path("secret"), "5f".repeat(32)).unwrap();
+    let document = format!(
+        "{DOCUMENT}endpoints: {{zabbix: {{api: 'https://zabbix.lan', server: 'zabbix.lan:10051'}}}}\nlogins: {{zabbix: {{token: 'file:{0}'}}}}\nmonitoring: {{psk: 'file:{0}'}}\n",
+        lab.path("secret")
+    );
+    lab.site.borrow_mut().responses.push(("local: zbx-sync".into(), Response::records(2, &[])));
+    for _ in 0..2 {
+        let finished = lab.run(&document, "cluster-up");
+        let messages = &finished.output.messages;
+        assert!(
+            finished.status == 2 && messages.contains("will end early unless zabbix works"),
+            "{messages}"
+        );
+    }
+    assert_eq!(lab.run(DOCUMENT, "cluster-up plan").summary(), "0");
+}

@@ -3,30 +3,25 @@
 use platform::Login;
 use serde_json::Value;
 
-use super::Up;
-use super::parts::Addons;
 use crate::local::words;
 use crate::options::option;
 use crate::run::{Outcome, Run};
 
-/// Runs a plan on a server. A refusal stops the run, unless an add-on of this run may bring or change that server.
-pub(super) fn try_plan(run: &mut Run, up: &Up, server: &str, plan: &[&str]) -> Outcome {
+/// Runs a plan on a server, and warns if that fails. The cluster's parts do not need the server, and an add-on of this
+/// run may bring it.
+pub(super) fn try_plan(run: &mut Run, server: &str, plan: &[&str]) -> Outcome {
+    if run.is_plan() {
+        return Ok(());
+    }
     let reply = run.local_silently(&[plan, &["--platform", &run.work.snapshot()]].concat(), None)?;
-    let may_bring_server = |addon: &platform::Addon| {
-        !addon.remove && (!addon.is_built_in || (addon.name == "elastic" && server != "zabbix"))
-    };
-    let reason = reply.messages.lines().find(|line| !line.starts_with("hint")).unwrap_or_default();
-    if reply.status == 2 && !(up.selects(&Addons) && Addons::list(run, up).iter().any(may_bring_server)) {
-        run.report.messages(&reply.messages);
-        run.add_local_problem(format!(
-            "refused before any change: check endpoints.{server} and logins.{server}"
-        ));
-    } else if reply.status > 1 && !run.is_plan() {
+    if reply.status > 1 {
+        let reason = reply.messages.lines().find(|line| !line.starts_with("hint")).unwrap_or_default();
         run.report.message(format!(
             "the run will end early unless {server} works by the time it is needed: {reason}"
         ));
+        let own_hint = format!("hint: check endpoints.{server} and logins.{server}");
         run.report
-            .messages(reply.messages.lines().find(|line| line.starts_with("hint: ")).unwrap_or_default());
+            .messages(reply.messages.lines().find(|line| line.starts_with("hint: ")).unwrap_or(&own_hint));
     }
     Ok(())
 }

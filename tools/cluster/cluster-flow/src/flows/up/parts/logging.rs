@@ -75,7 +75,7 @@ impl Part<Up> for Logging {
                 for (server, tool, args) in server_documents(run, &settings)? {
                     let plan: Vec<_> =
                         [tool, "plan"].into_iter().chain(args.iter().map(String::as_str)).collect();
-                    servers::try_plan(run, up, server, &plan)?;
+                    servers::try_plan(run, server, &plan)?;
                 }
             }
         }

@@ -62,7 +62,7 @@ impl Part<Up> for Monitoring {
             }));
         }
         if !run.findings.has_local_failure() {
-            servers::try_plan(run, up, "zabbix", &["zbx-sync", "notify", "plan"])?;
+            servers::try_plan(run, "zabbix", &["zbx-sync", "notify", "plan"])?;
         }
         if up.has_local_commands { sections::stage_agent_files(run, SECTION) } else { Ok(Vec::new()) }
     }
