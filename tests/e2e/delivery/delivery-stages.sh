@@ -61,6 +61,26 @@ expect 0 send_event refs/heads/draft "$unreviewed"
 assert_chart_version 1.0.3
 proved "a push of the branch is delivered, and a stray newer image does not stop it silently"
 
+rm bin/junit-gate
+# build_reports FAILING: Maven writes reports for a module and for a project of an integration test.
+build_reports() {
+  cat >bin/maven <<END
+for project in api api/target/it/broken; do
+  mkdir -p \$project/target/surefire-reports
+  failure=\$([ \$project != $1 ] || echo '<failure/>')
+  echo "<testsuite name='s'><testcase name='t'>\$failure</testcase></testsuite>" >\$project/target/surefire-reports/TEST-s.xml
+done
+END
+}
+echo "MAVEN=(sh $WORK/bin/maven)" >>settings
+build_reports api
+expect 1 send_event refs/heads/draft "$unreviewed"
+assert_stderr 'test answered 1'
+build_reports api/target/it/broken
+expect 0 send_event refs/heads/draft "$unreviewed"
+assert_stderr 'not judged.*api/target/it/broken'
+proved "a module's failed test stops the delivery, but not that of a project in a build directory"
+
 echo changed >policy
 expect 2 send_event refs/heads/draft "$unreviewed"
 assert_stderr 'image answered 2: policy is changed'
