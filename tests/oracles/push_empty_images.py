@@ -1,4 +1,4 @@
-"""Pushes empty images to a registry: push_empty_images.py REGISTRY REPOSITORY <LINES
+"""Pushes empty images to a registry: push_empty_images.py REGISTRY REPOSITORY [--reproducible] <LINES
 
 Each line has a tag, a creation time and one or more platforms: `1.4 2026-01-31T12:00:00Z linux/amd64 linux/arm64`.
 """
@@ -37,7 +37,8 @@ def put_manifest(reference: str, media_type: str, document: dict) -> dict:
 @functools.cache
 def config(created: str, platform: str) -> dict:
     system, architecture = platform.split("/")
-    content = json.dumps({"created": created, "os": system, "architecture": architecture, "rootfs": {"type": "layers", "diff_ids": []}}).encode()
+    history = {"history": [{"created": created, "empty_layer": True}]} if "--reproducible" in sys.argv else {}
+    content = json.dumps({"created": created, "os": system, "architecture": architecture, "rootfs": {"type": "layers", "diff_ids": []}, **history}).encode()
     descriptor = make_descriptor("config.v1+json", content)
     location = call("POST", f"/v2/{REPOSITORY}/blobs/uploads/").split(REGISTRY)[-1]
     call("PUT", f"{location}{'&' if '?' in location else '?'}digest={descriptor['digest']}", content)

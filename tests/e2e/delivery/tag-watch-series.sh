@@ -54,6 +54,10 @@ assert_records '.[0].error == "no_date"'
 assert_selected 1.7.0 --min-age 3d --state ages --at 2026-03-01T00:00:00Z "$api:1.7.0"
 assert_selected 1.7.0 --min-age 3d --state ages --at 2026-03-03T00:00:00Z "$api:1.7.0"
 assert_selected 1.8.0 --min-age 3d --state ages --at 2026-03-04T00:00:00Z "$api:1.7.0"
+printf '%s linux/amd64\n' '1.0.0 2026-01-10T00:00:00Z' '1.1.0 2026-01-15T00:00:00Z' |
+  python3 "$ROOT/tests/oracles/push_empty_images.py" "$PLAIN_REGISTRY" shop/web --reproducible
+assert_selected 1.0.0 --min-age 3d --state ages --at 2026-03-05T00:00:00Z "$PLAIN_REGISTRY/shop/web:1.0.0"
+assert_stderr '1.1.0 waits for --min-age.* counts from 2026-03-05'
 proved "an image must be old enough; a reproducible one ages from the run that first saw it"
 
 for status in 1 0; do

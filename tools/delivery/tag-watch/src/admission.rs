@@ -76,7 +76,15 @@ impl TagSelector<'_> {
             let reason = format!("{tag} has no real creation time, so its age is unknown");
             return Err(SelectError::NoTag { code: "no_date", reason, hint });
         };
-        let is_too_new = self.options.now.duration_since(since).unwrap_or_default() < min_age;
+        let is_recent = |time| self.options.now.duration_since(time).unwrap_or_default() < min_age;
+        let is_too_new = is_recent(since);
+        if is_too_new && info.stated_time().is_some_and(|time| !is_recent(time)) {
+            cli::info(format!(
+                "{}:{tag} waits for --min-age: its date is that of its commit, so its age counts from {}",
+                self.choice.image,
+                cli::rfc3339(since)
+            ));
+        }
         if !is_too_new && info.available_since().is_none() {
             cli::warn_with_hint(
                 format!("{}:{tag} may have been built later than its date", self.choice.image),

@@ -141,6 +141,9 @@ impl Setup {
             .elasticsearch
             .iter()
             .any(|url| url.trim_end_matches('/') == urls[0].trim_end_matches('/'));
+        if !is_own_server {
+            warn_of_withheld_login(platform, options, &urls[0]);
+        }
         let ca_file =
             options.ca_file.clone().or_else(|| is_own_server.then(|| document_ca_file(platform))?);
         let ca = ca_file.as_deref().map(read_ca).transpose()?;
@@ -179,6 +182,21 @@ impl Setup {
             port,
             path,
         })
+    }
+}
+
+fn warn_of_withheld_login(platform: &Platform, options: &Options, url: &str) {
+    let warn = |what: &str, option: &str| {
+        cli::warn_with_hint(
+            format!("{url} is not in endpoints.elasticsearch, so the pods do not get the document's {what}"),
+            format!("if it is another name of that server, add {option}"),
+        );
+    };
+    if options.secret.is_none() && platform.shipper_login().is_some() {
+        warn("login", &format!("--secret-name {DEFAULT_SECRET}"));
+    }
+    if let (None, Some(path)) = (&options.ca_file, platform.shipper_ca_file()) {
+        warn("CA", &format!("--ca-file {path}"));
     }
 }
 

@@ -32,6 +32,11 @@ pub(crate) fn render(
         .strip_prefix("/var/lib/")
         .map(|path| format!("StateDirectory={path}\n"))
         .unwrap_or_default();
+    if !document.spark.offline && steps.iter().any(|step| document.is_spark_step(&step.owner)) {
+        cli::info(format!(
+            "Spark's home is {state_dir}; move an existing Ivy cache (~/.ivy2*) there, or it downloads its jars again"
+        ));
+    }
     let (mut units, mut wants) = (Vec::new(), String::new());
     for step in steps {
         let (name, description) =

@@ -319,7 +319,14 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
     pipeline_options::warn_of_relative_paths(&args.pipeline, document.clone(), &job.python());
     let (default_checkpoint, default_image) =
         (format!("file:/var/lib/bareplane/{}", job.name), document.spark.image());
+    let had_s3_library = job.libraries.contains(&Library::S3);
     job.libraries.extend(args.checkpoint.as_ref().filter(|url| url.starts_with("s3a:")).map(|_| Library::S3));
+    let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;
+    if writes_submit && !document.spark.offline && !had_s3_library && job.libraries.contains(&Library::S3) {
+        cli::info(
+            "for the checkpoint, Spark will download hadoop-aws; if it has all jars, set `spark.offline: true`",
+        );
+    }
     let packages: Result<Vec<_>, _> =
         job.libraries.iter().map(|library| library.coordinates(document.spark.version())).collect();
     let packages = packages.map_err(|reason| Error::invalid(format!("reading {}", args.pipeline), reason))?;
