@@ -148,7 +148,7 @@ def option_cases() -> list[Case]:
         of_command("kubeadm-join ca-hash @ ", {"ca-hash": option("ca", "given")}),
         of_command("kubeadm-join mint-token @ --endpoint 192.0.2.21:6443 --out credentials --secret secret", {"--ca": option("ca", "--ca given")}),
         of_command("cert-expiry scan @ >/dev/null", {"scan": option("ca", "given")}),
-        of_command("mkdir -p root/etc; echo ID=debian >root/etc/os-release; repo-setup plan --root root --host cp1 @ $EXAMPLES/platform.yaml", openpgp),
+        of_command("mkdir -p root; repo-setup plan --root root --os debian-12 --host cp1 @ $EXAMPLES/platform.yaml", openpgp),
         of_command(f"{HOSTS}ssh-fan run @ -- true <hosts", secret("--sudo-password")),
         of_command(
             f"{KUBECONFIG}argo-app render --name shop --repo https://git.lan/c --path shop --dest-namespace shop >a.yaml; "
@@ -312,9 +312,9 @@ def pipeline_cases() -> list[Case]:
     postgres = "postgres://app@$SERVER/shop?sslmode=require"
     client = "kafka: {config: {ssl.certificate.location: %s, ssl.key.location: %s}}"
     lake = "sinks: [{kind: lake, name: a, from: [raw], url: 's3://lake/shop', format: iceberg, catalog: 'https://$SERVER', namespace: a, %s}]"
-    store = "sinks: [{kind: nosql, name: a, from: raw, store: redis, table: a, pk: [id], version: value, %s}]"
+    store = "sinks: [{kind: nosql, name: a, from: [raw], store: redis, table: a, pk: id, %s}]"
     redis = "rediss://%s$SERVER?ssl_ca_certs=$FILES/ca.pem"
-    registry = "{topics: {raw: {format: avro}}, kafka: {registry: {%s}}}"
+    registry = "{topics: {raw: {format: avro}}, transforms: null, kafka: {registry: {%s}}}"
     relay = f"{ROW}kafka-relay --pipeline $DOCUMENT --registry-ca-file $FILES/ca.pem --to topic:raw <row"
     hashing = "clean: [{hash: {fields: [host], key: 'file:given'}}]"
     return [
@@ -333,8 +333,8 @@ def pipeline_cases() -> list[Case]:
         key("kafka.registry.password", "secret", relay, registry % "url: 'https://$SERVER', user: a, password: 'file:given'", "client"),
         key("sinks.*.catalog_token", "secret", step(f"lake-sink {TRUST}", "a"), lake % "catalog_token: 'file:given'", "client"),
         key("sinks.*.catalog_credential", "secret", step(f"lake-sink {TRUST}", "a"), lake % "catalog_credential: 'file:given'", "client", secret=f"id:{PASSWORD}"),
-        key("sinks.*.password", "secret", step("nosql-put", "a"), store % f"url: '{redis % ''}', password: 'file:given'"),
-        key("sinks.*.url", "secret", step("nosql-put", "a"), store % "url: 'file:given'", secret=redis % f":{PASSWORD}@"),
+        key("sinks.*.password", "secret", step("nosql-put --version-field value", "a"), store % f"url: '{redis % ''}', password: 'file:given'"),
+        key("sinks.*.url", "secret", step("nosql-put --version-field value", "a"), store % "url: 'file:given'", secret=redis % f":{PASSWORD}@"),
     ]  # fmt: skip
 
 

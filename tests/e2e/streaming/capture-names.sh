@@ -119,3 +119,14 @@ assert_check 'hr.items items' 'child hr.Pay' 1 "'*', '!visits', '!base', '!pay'"
 assert_check 'hr.items visits' base 0 "'*', '!child', '!items', '!hr.Pay'"
 assert_check items 'hr.Pay hr.items' 1 "'hr.*', items, '!hr'"
 proved "neither a partition, a parent nor another schema publishes excluded rows"
+
+use_database postgres
+mkdir elsewhere && echo 0123456789abcdef0123 >hash.key
+sql "CREATE TABLE cards (id int PRIMARY KEY, holder text); INSERT INTO cards VALUES (1, 'private')"
+document cards 'cards: {columns: [id, holder], clean: [{hash: {fields: [holder], key: "file:hash.key"}}]}'
+expect 0 db-capture run --pipeline pipeline.yaml --until now
+sql "INSERT INTO cards VALUES (2, 'private')"
+expect 0 env -C elsewhere db-capture run --pipeline ../pipeline.yaml --until now
+expect 0 kcat -b "$KAFKA" -Ceq -t postgres-cards
+assert_records 'map(.after // empty) | map(.id) == [1, 2] and .[0].holder == .[1].holder and .[0].holder != "private"'
+proved "a hash key is found beside the document, and another working directory starts no snapshot"

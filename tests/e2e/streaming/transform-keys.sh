@@ -53,3 +53,9 @@ tail -n 1 messages >tombstone
 expect 2 record-clean --pipeline pipeline.yaml --step hashed tombstone && assert_stderr 'with --key'
 expect 0 record-clean --pipeline pipeline.yaml --step hashed --key login tombstone && assert_records ".[0].key == \"$hash\""
 proved "a pipe gives the same keys, and its advice for a tombstone without a row works"
+
+head -n 1 messages | jq -c '.key |= @base64 | del(.headers)' >encoded
+expect 0 record-clean --pipeline pipeline.yaml --step hashed encoded && assert_stderr 'not cleaned'
+expect 0 record-clean --pipeline pipeline.yaml --step hashed --key login encoded
+assert_records '.[0].key | test("^[0-9a-f]{64}$")'
+proved "a key in another encoding is named, and is cleaned once its column is declared"

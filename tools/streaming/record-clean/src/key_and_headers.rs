@@ -237,6 +237,12 @@ impl MessagePart {
         matches!(self.shape, Shape::Object { .. })
     }
 
+    /// Whether it has a value of which no column is known.
+    pub(crate) fn is_opaque(&self) -> bool {
+        !self.original_text.is_empty()
+            && (self.values.is_empty() || self.values.iter().any(|value| !value.has_had_columns))
+    }
+
     pub(crate) fn is_binary(&self) -> bool {
         matches!(self.shape, Shape::Binary)
     }

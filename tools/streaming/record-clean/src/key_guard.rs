@@ -20,6 +20,7 @@ const USE_HASH: &str = "use `hash` for the columns of the key";
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(crate) struct KeyGuard {
     has_masks: bool,
+    has_drops: bool,
     may_hide: bool,
     /// True if the rules take the new rows out of change records, so that no reader applies deletes.
     ignores_deletes: bool,
@@ -27,6 +28,8 @@ pub(crate) struct KeyGuard {
     originals: HashMap<String, Option<String>>,
     /// True if a row has lacked a key's value that a jq expression could not be tried on.
     has_jq_removed_key: bool,
+    /// True if a key has passed that no column explains, and that may encode a hidden one.
+    has_opaque_key: bool,
     warning: Option<(String, &'static str)>,
     has_warned: bool,
     /// The number of records that were rejected for their key, and the reason for the last.
@@ -41,6 +44,7 @@ impl KeyGuard {
         };
         Self {
             has_masks: steps.iter().any(|step| matches!(step.rule, Rule::Mask(_) | Rule::Hash(_))),
+            has_drops: steps.iter().any(|step| matches!(step.rule, Rule::Drop(_))),
             may_hide: steps.iter().any(Step::may_hide),
             ignores_deletes: steps.iter().any(takes_new_rows),
             ..Self::default()
@@ -61,6 +65,7 @@ impl KeyGuard {
         else {
             return Ok(Verdict::Passed);
         };
+        self.has_opaque_key |= !is_tombstone && (self.has_masks || self.has_drops) && key.is_opaque();
         let problem = if is_tombstone && self.may_show_hidden_value(key) {
             Some("the key of this tombstone may be a hidden value; name its columns with --key, or as the topic's `key`".to_owned())
         } else {
@@ -165,8 +170,14 @@ impl KeyGuard {
         None
     }
 
-    /// Warns once a run if the rules have removed or masked a column of a key.
+    /// Warns once a run if the rules have removed or masked a column of a key, or could not reach one.
     pub(crate) fn report(&mut self) {
+        if std::mem::take(&mut self.has_opaque_key) {
+            cli::warn_once(
+                "a key has the value of no column, so it is not cleaned",
+                "if it encodes a column, name that with --key, or as the topic's `key`",
+            );
+        }
         if let Some((message, hint)) = &self.warning
             && !std::mem::replace(&mut self.has_warned, true)
         {

@@ -19,7 +19,7 @@ pub(crate) struct RepeatedValue {
     is_named_after_column: bool,
     /// Each column with its path in the record. One that a rule removes is taken out.
     columns: Vec<Leaf>,
-    has_had_columns: bool,
+    pub(crate) has_had_columns: bool,
     /// True if this is a whole key, since the value's place in it is unknown.
     pub(crate) is_guess: bool,
     /// True if a rule has made another column of it.
