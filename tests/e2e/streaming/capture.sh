@@ -127,7 +127,7 @@ for name in db-capture lake-sink warehouse-load; do
       *) job $name apply --pipeline pipeline.yaml --step warehouse ;;
     esac
     random_sleep 4000
-    kill -KILL "$JOB"
+    kill -KILL -- "-$JOB"
     [ "$(warehouse 'SELECT count(*) FROM added')" = 19902 ] || fail "a reader sees a part of the table"
   done
 done

@@ -265,9 +265,10 @@ mod tests {
 
     #[test]
     fn an_exclusion_wins_over_any_pattern() {
-        let tables = ["!*_old", "sales.*", "a*b*a", "orders"].map(str::to_owned).into();
+        let tables = ["!*_old", "sales.x*", "a*b*a", "orders"].map(str::to_owned).into();
         let capture = Capture { tables, ..Capture::default() };
-        for name in ["sales.x", "aba", "axbxa", "orders"] {
+        // Only the database knows whether `sales` is the default schema.
+        for name in ["sales.x", "x", "aba", "axbxa", "orders"] {
             assert!(capture.may_include(name), "{name}");
         }
         for name in ["sales.x_old", "a", "aa", "orders2", "Orders"] {

@@ -310,10 +310,32 @@ impl Transformer<'_> {
                 self.counts.rows_written += 1;
                 self.pending.push(cleaned);
             }
-            Ok(None) => self.counts.filtered_rows += 1,
+            Ok(None) => {
+                self.counts.filtered_rows += 1;
+                self.pass_on_progress(message);
+            }
             Err(violation) => {
                 self.counts.rejected_rows += 1;
+                self.pass_on_progress(message);
                 self.pending.push(self.reject(message, violation));
+            }
+        }
+    }
+
+    /// Moves the progress of a window's result that is left out to the one before it. Only the last result of a
+    /// transaction has any, so the next window would wait for another transaction.
+    fn pass_on_progress(&mut self, message: &Message) {
+        let header = message.headers().find(|(name, _)| *name == WindowProgress::HEADER);
+        let has_progress = |json: &&[u8]| {
+            serde_json::from_slice(json)
+                .is_ok_and(|progress: WindowProgress| progress != WindowProgress::default())
+        };
+        let Some(progress) = header.and_then(|(_, value)| value).filter(has_progress) else { return };
+        let previous =
+            self.pending.iter_mut().rfind(|pending| pending.partition == Some(message.partition()));
+        for (name, value) in previous.into_iter().flat_map(|pending| &mut pending.headers) {
+            if name == WindowProgress::HEADER {
+                *value = Some(progress.to_vec());
             }
         }
     }
