@@ -230,7 +230,7 @@ ci-image *args:
 release *args:
     #!/usr/bin/env bash
     set -euo pipefail
-    tests/e2e/run --verdict || { echo "release: this commit is not qualified; see CONTRIBUTING.md" >&2 && exit 1; }
+    tests/e2e/run --release --verdict || { echo "release: this commit is not qualified; see CONTRIBUTING.md" >&2 && exit 1; }
     advisories=0
     tests/advisories || advisories=$?
     [[ $advisories == [03] ]] || exit $advisories

@@ -139,6 +139,8 @@ def affected(tests: Sequence[Test], base: str) -> list[Test]:
 
 def select(args: argparse.Namespace) -> list[Test]:
     tests = [test for test in header.load(E2E, args.selectors) if test.is_smoke or not args.smoke]
+    if args.release:
+        tests = [test for test in tests if not test.is_extended]
     durations = planning.read_durations()
     if args.shard:
         tests = planning.shard(tests, args.shard[0], args.shard[1], durations)
@@ -156,6 +158,7 @@ def select(args: argparse.Namespace) -> list[Test]:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="tests/e2e/run")
     parser.add_argument("--smoke", action="store_true")
+    parser.add_argument("--release", action="store_true")
     parser.add_argument("--affected", metavar="COMMIT")
     parser.add_argument("--shard", type=fraction)
     parser.add_argument("--resume", action="store_true")

@@ -30,6 +30,19 @@ class Headers(unittest.TestCase):
             expected = header.load(header.E2E, [f"platform/whole-{loaded[1]}-*"])[0].name if loaded else None
             self.assertEqual(test.after, expected, test.name)
 
+    def test_release_set_has_every_command_and_stage_that_others_need(self):
+        tests = header.load(header.E2E, [])
+        release = [test for test in tests if not test.is_extended]
+        self.assertLess(len(release), len(tests))
+        self.assertLessEqual({test.after for test in release} - {None}, {test.name for test in release})
+        commands = {path.name for path in header.ROOT.glob("tools/*/*")}
+
+        def named_commands(selected):
+            scripts = " ".join((header.E2E / f"{test.name}.sh").read_text(encoding="utf-8") for test in selected)
+            return commands & set(re.findall(r"[\w-]+", scripts))
+
+        self.assertEqual(named_commands(release), named_commands(tests))
+
     def test_every_area_has_a_smoke_test(self):
         areas = {test.name.split("/")[0] for test in header.load(header.E2E, []) if test.is_smoke}
         self.assertEqual(areas, {path.name for path in (header.ROOT / "tools").iterdir()})

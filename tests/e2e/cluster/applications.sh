@@ -3,6 +3,7 @@
 # containerd and a reboot of every host. OPERATIONS="kubelet reboot" runs only these.
 # Weight: all
 # Needs: root, need_cluster_hosts
+# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster application operations
 cluster_lab ha+ "$PREVIOUS_KUBERNETES_VERSION"

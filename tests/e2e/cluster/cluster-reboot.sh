@@ -3,6 +3,7 @@
 # after each of its steps.
 # Weight: all
 # Needs: root, need_cluster_hosts
+# Suite: extended
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"
 uses cluster

@@ -2,6 +2,7 @@
 # A flag and Pod Security reach three API servers without a failed request, although cluster-up is killed at each step.
 # Weight: 2
 # Needs: root, need_cluster_hosts
+# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster settings
 cluster_lab ha

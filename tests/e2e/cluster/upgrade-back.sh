@@ -2,6 +2,7 @@
 # An upgrade names every edit by hand that the real kubeadm would undo, and its backup is the way back.
 # Weight: 1.5
 # Needs: root, need_cluster_hosts
+# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery
 cluster_lab small 1.33.4

@@ -3,6 +3,7 @@
 # with another version string, in a package like Docker's; and a DaemonSet of pause containers under Calico's names.
 # Weight: 1.5
 # Needs: root, need_cluster_hosts
+# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster operations
 cluster_lab small

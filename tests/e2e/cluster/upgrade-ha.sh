@@ -2,6 +2,7 @@
 # A minor upgrade of three control planes fails no request, although cluster-up is killed at each of its steps.
 # Weight: all
 # Needs: root, need_cluster_hosts
+# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster
 cluster_lab ha 1.33.4
