@@ -229,7 +229,7 @@ def option_cases() -> list[Case]:
         of_command(f"{here}record-clean --pipeline $DOCUMENT --step tidy --kafka @ ", SECURITY, document=PIPELINE),
         of_command("stream-agg --brokers $SERVER --from topic:raw --to topic:clean --group g --window tumbling:1m --time ts --agg n=count --watermark 5s @ ", SECURITY),
         of_command(f"{ROW}warehouse-load apply --url postgres://app@$SERVER/shop?sslmode=require --table a @ <row", secret("--password", effect=PASSWORD), retries=True),
-        of_command(f"{ROW}warehouse-load apply --url redshift-serverless://work/shop {AWS} --lake s3://lake/shop --topic raw --table a @ ", AWS_LOGIN),
+        of_command(f"{ROW}warehouse-load apply --url redshift-serverless://group/shop {AWS} --lake s3://lake/shop --topic raw --table a @ ", AWS_LOGIN),
     ]  # fmt: skip
     return [case for group in groups for case in group]
 
