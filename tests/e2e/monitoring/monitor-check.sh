@@ -64,7 +64,10 @@ for finding in '{"record":"finding","status":"fa' '{"record":"finding","status":
   expect 1 check --name balancer -- echo "$finding"
   assert_stderr 'cannot be read'
 done
-within 30 rerun_and_match '4 balancer: .*cannot be read.*' --name balancer -- echo "$finding"
+# Zabbix renames a trigger some time after its discovery, so this alarm may have the title of the earlier one.
+within 30 rerun_and_match '4 balancer: .*' --name balancer -- echo "$finding"
+expect 0 zabbix_do "$WORK/zabbix" item.get '{"host": "shop", "filter": {"key_": "bareplane.check[balancer]"}, "output": ["lastvalue"]}'
+assert_records '.[0][0].lastvalue | contains("cannot be read")'
 proved "a finding that is cut or has an unknown status raises an alarm, although its command ends with 0"
 
 expect 3 check --server 127.0.0.1:1 --name late -- true
