@@ -301,18 +301,6 @@ host_network() {
   # For the addresses of Services. The switch forwards nothing.
   ! are_images_pulled || ip -n "$ns" route add default via "$(client_address | cut -d/ -f1)"
   [ ! -e "$STATE/pods" ] || pod_network "$name"
-  ! is_dedicated_balancer "$name" || drop_port_unreachable "p$index"
-}
-
-# drop_port_unreachable PORT: kube-proxy rejects connections to a Service without endpoints with an ICMP error. Over a veth
-# it arrives before connect() returns, so the socket reports an error but stays open, and haproxy polls it in a busy loop.
-# The switch drops these errors for TCP, whose protocol number is byte 17 of the ICMP message; the connection times out.
-drop_port_unreachable() {
-  ip netns exec "$LAB-sw" chroot "$(root_tree)" nft "
-    add table bridge balancers
-    add chain bridge balancers $1 { type filter hook forward priority 0; }
-    flush chain bridge balancers $1
-    add rule bridge balancers $1 oifname $1 icmp type destination-unreachable icmp code port-unreachable @th,136,8 6 drop"
 }
 
 # pod_network NAME: pods keep their address among each other, and are masqueraded elsewhere.

@@ -1,17 +1,22 @@
 #!/bin/bash
-# The examples three-servers.yaml and bgp-peers.yaml build a cluster, whose node groups then change and leave.
+# The examples three-servers.yaml and bgp-peers.yaml build a cluster with an ingress, whose node groups then change and leave.
 # Weight: 1.5
-# Needs: root, need_cluster_hosts, need_yaml
+# Needs: root, need_cluster_hosts, need_yaml, need_forge HELM kubernetes-helm, need_forge TRAEFIK traefik=3.7.1
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
-uses cluster guide-steps
+uses cluster rejections guide-steps platform/images
+{ need_forge HELM kubernetes-helm && need_forge TRAEFIK traefik=3.7.1; } || skip "helm or Traefik is missing"
+PATH=$HELM/bin:$PATH
 trap 'status=$?; cluster_down; end_test $status' EXIT
 cd "$WORK"
 cp "$ROOT/tests/fixtures/examples/three-servers.yaml" platform.yaml
 expect 0 inventory validate platform.yaml
 # The lab has no internet, and so its own Kubernetes, containerd and pod network.
-edit_document 'del(.packages, .addons, .cluster.runtime, .cluster.cni) | .cluster += {$kubernetes, max_open_files: 4000}' --arg kubernetes "$KUBERNETES_VERSION"
+edit_document 'del(.packages, .addons[1:], .cluster.runtime, .cluster.cni) | .cluster += {$kubernetes, max_open_files: 4000}' --arg kubernetes "$KUBERNETES_VERSION"
 cluster bare platform.yaml
+import_programs docker.io/library/traefik:lab "$TRAEFIK/bin/traefik"
+package_charts platform.downloads traefik
+mv platform.downloads/{,addon-}traefik-41.3.0.tgz
 up() { flow cluster-up "$@" platform.yaml; }
 expect 1 up plan
 assert_records 'any(.path == "node/s3" and .diff == "+label rack=b\n")'
@@ -27,11 +32,22 @@ grep -qx 4000 "$OUT" || fail "a pod has another limit on open files"
 expect 0 up plan
 proved "three servers have all roles, their groups' labels and flags, and the limit on open files"
 
+ingress_status() { [ "$(client curl -s --noproxy '*' --max-time 5 -o /dev/null -w '%{http_code}' http://10.77.0.100/)" = "$1" ]; }
+select_ingress() { expect 0 kubectl -n ingress patch service traefik --patch "{\"spec\": {\"selector\": {\"typo\": $1}}}"; }
+within 120 ingress_status 404
+select_ingress '"yes"'
+within 60 ingress_status 000
+polls=$(polls_per_rejection hosts exec s1)
+[ "$polls" -lt 1000 ] || fail "haproxy polls $polls times for each rejected check"
+select_ingress null
+within 120 ingress_status 404
+proved "the ingress answers; while it has no endpoints, haproxy polls $polls times for each rejected check"
+
 if is_supplied BAREPLANE_CORPUS "Calico's definitions"; then
   manifest=$(printf '%s\n' "$BAREPLANE_CORPUS"/calico/v*/calico.yaml | sort -V | tail -n 1)
   awk 'BEGIN {RS = "\n---\n"} /name: bgp(peers|configurations).crd/ {print "---\n" $0}' "$manifest" >definitions.yaml
   cp "$ROOT/tests/fixtures/examples/bgp-peers.yaml" .
-  edit_document '.addons = [("definitions", "bgp-peers") | {name: ., manifest: "\(.).yaml"}]'
+  edit_document '.addons += [("definitions", "bgp-peers") | {name: ., manifest: "\(.).yaml"}]'
   expect 0 up apply --part addons
   expect 0 kubectl get bgppeers -o json
   assert_records '[.[0].items[].spec | [.peerIP, .asNumber, has("nodeSelector")]] == [["10.77.0.1", 64513, true], ["10.77.0.2", 64514, true]]'

@@ -2,13 +2,14 @@
 # Listeners are added to a running pair. They reach the workers' node ports over both virtual addresses, with the
 # client's address where the PROXY protocol is on, and their faults leave the API alone.
 # Weight: 0.75
-# Needs: root, need_lab
+# Needs: root, need_lab, need nft=nftables
 LAB=${LAB:-bpe2e}
 # Use a separate lab, so that the shared one is not disturbed.
 export LAB=l${LAB#?}
 . "$(dirname "$0")/../lib.sh"
+uses rejections
 [ "$(id -u)" = 0 ] || skip "network namespaces need root"
-requires haproxy keepalived ip socat jq curl lb-render lb-apply lb-stats
+requires haproxy keepalived ip socat jq curl nft lb-render lb-apply lb-stats
 lab up --v6
 
 # A balancer and two control planes are workers too.
@@ -101,6 +102,15 @@ for backend in http edge local; do within 20 servers_up_are workers-$backend "";
 expect 0 on "$second" curl -fsS http://127.0.0.1:8404/readyz
 vip_responds || fail "the API does not answer"
 proved "with every listener down, the balancers count as healthy and the API answers"
+
+on lb2 sh -c "$(on lb2 sed -n 's/^ExecStart=-//p' /etc/systemd/system/bareplane-listeners.service)"
+# As kube-proxy does for a Service without endpoints.
+for node in lb2 cp1 cp2; do
+  on $node nft 'table inet proxy { chain input { type filter hook input priority 0; tcp dport { 30080, 30443, 32000 } reject; }; }'
+done
+polls=$(polls_per_rejection on lb2)
+[ "$polls" -lt 1000 ] || fail "haproxy polls $polls times for each rejected check"
+proved "haproxy does not loop on rejected checks: $polls polls for each"
 
 lb-render "$STATE/platform.yaml" --out "$WORK/rendered"
 expect 0 lb-render lint --strict "$WORK"/rendered/lb[12]/etc/{haproxy/haproxy.cfg,keepalived/keepalived.conf}

@@ -45,6 +45,19 @@ push_image() {
 # push_programs REPOSITORY:TAG PROGRAM…: an image with these, and with what the directory `root` has. It runs the first.
 push_programs() { add_programs root "${@:2}" && push_image "$1" "${2##*/}" root && rm -r root; }
 
+# import_programs IMAGE PROGRAM…: gives each node of a lab without a registry an image with these. It runs the first.
+import_programs() (
+  local name
+  mkdir archive && cd archive && add_programs root "${@:2}" && tar -cf layer.tar -C root . || exit
+  jq -n --arg program "${2##*/}" --arg digest "sha256:$(openssl sha256 -r layer.tar | cut -c1-64)" '{architecture: "amd64", os: "linux",
+    rootfs: {type: "layers", diff_ids: [$digest]}, config: {Entrypoint: ["/usr/bin/\($program)"]}}' >config.json
+  jq -n --arg image "$1" '[{Config: "config.json", RepoTags: [$image], Layers: ["layer.tar"]}]' >manifest.json
+  for name in $(lab_hosts worker); do
+    tar -c manifest.json config.json layer.tar | hosts exec "$name" ctr -n k8s.io images import - >/dev/null
+  done
+  cd .. && rm -r archive
+)
+
 publish_images() (
   local words name git=(/usr/bin/git /usr/lib/git-core/git{,-remote-https})
   mkdir images && cd images || exit
@@ -70,14 +83,22 @@ publish_images() (
   cd .. && rm -r images
 )
 
-# The stand-ins get upstream's names and versions, so that only the repository's address differs.
+# package_charts DIRECTORY CHART…: the stand-ins have upstream's names and versions, so that only the repository differs.
+package_charts() {
+  local chart
+  [ -d chart-sources ] || cp -r "$ROOT/tests/labs/platform/charts" chart-sources
+  for chart in "${@:2}"; do
+    cp chart-sources/rbac.yaml "chart-sources/$chart/templates" && helm package "chart-sources/$chart" --destination "$1" >/dev/null
+  done
+}
+
 publish_charts() {
-  local chart kind
+  local kind
   cp -r "$ROOT/tests/labs/platform/charts" chart-sources
   mkdir chart-sources/metallb/crds
   for kind in BFDProfile BGPAdvertisement Community IPAddressPool L2Advertisement Service{BGP,L2}Status; do print_crd metallb.io "$kind" v1beta1; done |
     cat - <(print_crd metallb.io BGPPeer v1beta2,v1beta1) | jq -r '.spec.versions[].subresources.status = {} | "---", tojson' >chart-sources/metallb/crds/all.yaml
   mkdir chart-sources/argo-cd/crds && sed -s '1i ---' "$ARGOCD_CRDS"/*-crd.yaml >chart-sources/argo-cd/crds/all.yaml
-  for chart in chart-sources/*/; do cp chart-sources/rbac.yaml "$chart/templates" && helm package "$chart" --destination site/charts >/dev/null; done
+  package_charts site/charts traefik local-path-provisioner argo-cd metallb
   helm repo index site/charts
 }

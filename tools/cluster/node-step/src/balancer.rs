@@ -12,8 +12,10 @@ use records::{Action, Change, FileRecord, Finding, Status};
 use crate::step::{self, CA_CERTIFICATE, Result, Step, exists, pass_on_messages, read_file, text};
 
 const WATCHER: &str = "bareplane-vipcheck";
+/// It is never enabled: haproxy's drop-in wants it.
+pub(crate) const ICMP_FILTER: &str = "bareplane-listeners";
 /// The units, in the order in which they start.
-pub(crate) const UNITS: [&str; 4] = ["bareplane-notify", WATCHER, "haproxy", "keepalived"];
+pub(crate) const UNITS: [&str; 5] = ["bareplane-notify", WATCHER, ICMP_FILTER, "haproxy", "keepalived"];
 /// The content that was last written to `load_balancing.ca_file`.
 const WRITTEN_CA: &str = "/var/lib/bareplane/balancer-ca.crt";
 const MASTER_SOCKET: &str = "/run/haproxy-master.sock";
@@ -52,6 +54,12 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     // A unit has a file or a drop-in. There is no watcher if keepalived runs the check itself.
     let is_rendered = |unit: &str| files.iter().any(|file| file.path.contains(&format!("/{unit}.service")));
     let drops_watcher = !is_rendered(WATCHER) && exists(&format!("/etc/systemd/system/{WATCHER}.service"));
+    if is_rendered(ICMP_FILTER) && !step.has("nft") {
+        cli::warn_with_hint(
+            "without nft, haproxy may use a whole core while a listener's Service has no endpoints",
+            "install the package nftables",
+        );
+    }
     let has_selinux = platform.defaults.selinux == Selinux::Configure;
     let options: Vec<_> =
         drops_watcher.then_some("--prune").into_iter().chain(has_selinux.then_some("--selinux")).collect();
@@ -62,6 +70,9 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     }
     pass_on_messages(&plan, 1)?;
     if !plan.exit.success() {
+        if !is_rendered(ICMP_FILTER) && step.unit("is-active", ICMP_FILTER) {
+            step.call(&["systemctl", "stop", ICMP_FILTER])?;
+        }
         apply_files(step, &options, &input, drops_watcher)?;
     }
     let changed: Vec<_> =

@@ -110,7 +110,8 @@ fn remove(step: &mut Step, paths: &[&str]) -> Result {
 
 fn disable_units<'a>(step: &mut Step, units: impl IntoIterator<Item = &'a str>) -> Result {
     for unit in units {
-        if step.unit("is-enabled", unit) || step.unit("is-active", unit) {
+        // systemd calls a unit without an [Install] section enabled.
+        if (unit != balancer::ICMP_FILTER && step.unit("is-enabled", unit)) || step.unit("is-active", unit) {
             let path = format!("/run/systemd/units/{unit}");
             step.change(&path, Action::Update, |step| {
                 step.call(&["systemctl", "-q", "disable", "--now", unit])

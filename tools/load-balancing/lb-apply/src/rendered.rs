@@ -15,8 +15,11 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 const FIRST_FILE: &str = "/haproxy/haproxy.cfg";
 const LAST_FILES: [&str; 2] =
     ["/systemd/system/keepalived.service.d/50-bareplane.conf", "/kubernetes/manifests/keepalived.yaml"];
+/// A unit that only haproxy's drop-in starts, so that it can go without `--prune`.
+const LISTENERS_UNIT: &str = "/systemd/system/bareplane-listeners.service";
 /// The files that only some renders have.
-const OPTIONAL_FILES: [&str; 5] = [
+const OPTIONAL_FILES: [&str; 6] = [
+    LISTENERS_UNIT,
     "/systemd/system/bareplane-vipcheck.service",
     "/systemd/system/haproxy.service.d/50-bareplane.conf",
     "/kubernetes/manifests/haproxy.yaml",
@@ -85,7 +88,7 @@ pub(crate) fn find_stale_files(
         if is_wanted || installed_node(tree, &path)?.is_none() {
             continue;
         }
-        if prune {
+        if prune || path.ends_with(LISTENERS_UNIT) {
             file_set.files.push(DesiredEntry::absent(path));
             continue;
         }

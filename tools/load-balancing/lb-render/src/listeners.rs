@@ -1,5 +1,6 @@
 //! Derives the template variables of the listeners, which forward applications' traffic to the workers.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use cidr::Family;
@@ -53,4 +54,12 @@ impl ListenerSetup {
             servers,
         })
     }
+}
+
+/// Returns the workers' ports that the listeners and their checks connect to, separated by commas.
+pub(crate) fn node_ports(listeners: &[Listener]) -> String {
+    let ports =
+        listeners.iter().flat_map(|listener| [Some(listener.node_port), listener.health_check_node_port]);
+    let ports: BTreeSet<_> = ports.flatten().collect();
+    ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -111,6 +111,9 @@
 //! - the units `bareplane-vipcheck.service` and `bareplane-notify.service`
 //! - drop-ins for the haproxy and keepalived services or, with `--static-pod`,
 //!   manifests of both pods
+//! - with listeners, the unit `bareplane-listeners.service`, which haproxy's service
+//!   starts. It drops kube-proxy's ICMP rejections of their node ports, on which
+//!   haproxy 2.6.12 would poll in a busy loop. It does nothing without `/usr/sbin/nft`.
 //!
 //! The files expect ha-vipcheck and ha-notify in `/usr/local/bin`, where `just install`
 //! puts them, or in `/usr/bin` if lb-render is there itself, as with Debian's package. For

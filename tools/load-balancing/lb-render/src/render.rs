@@ -37,6 +37,8 @@ const SYSCTL_TEMPLATE: Template = template!("sysctl.conf", "sysctl.d/60-bareplan
 const VIPCHECK_TEMPLATE: Template =
     template!("vipcheck.service", "systemd/system/bareplane-vipcheck.service");
 const NOTIFY_TEMPLATE: Template = template!("notify.service", "systemd/system/bareplane-notify.service");
+const LISTENERS_TEMPLATE: Template =
+    template!("listeners.service", "systemd/system/bareplane-listeners.service");
 const SERVICE_TEMPLATES: [Template; 2] = [
     template!("haproxy.service.conf", "systemd/system/haproxy.service.d/50-bareplane.conf"),
     template!("keepalived.service.conf", "systemd/system/keepalived.service.d/50-bareplane.conf"),
@@ -73,6 +75,7 @@ impl Renderer {
         let templates =
             [HAPROXY_TEMPLATE, KEEPALIVED_TEMPLATE, SYSCTL_TEMPLATE, VIPCHECK_TEMPLATE, NOTIFY_TEMPLATE]
                 .into_iter()
+                .chain([LISTENERS_TEMPLATE])
                 .chain(SERVICE_TEMPLATES)
                 .chain(POD_TEMPLATES);
         for template in templates {
@@ -93,9 +96,12 @@ impl Renderer {
     pub(crate) fn render_all(&self, setup: &BalancerSetup) -> Result<Vec<FileRecord>, Error> {
         let launchers = if setup.static_pod { &POD_TEMPLATES } else { &SERVICE_TEMPLATES };
         let watcher = setup.watch.then_some(&VIPCHECK_TEMPLATE);
+        // The images of haproxy have upstream's fix.
+        let icmp_filter = (!setup.static_pod && !setup.listeners.is_empty()).then_some(&LISTENERS_TEMPLATE);
         let templates = [&HAPROXY_TEMPLATE, &KEEPALIVED_TEMPLATE, &SYSCTL_TEMPLATE]
             .into_iter()
             .chain(watcher)
+            .chain(icmp_filter)
             .chain([&NOTIFY_TEMPLATE])
             .chain(launchers);
         templates.map(|template| self.render(setup, template)).collect()
@@ -178,11 +184,23 @@ mod tests {
         let other_files = |document: &str| {
             let mut files = render_files(document, &[]);
             files.retain(|file| {
-                !["haproxy.cfg", "vipcheck.service"].iter().any(|name| file.path.ends_with(name))
+                !["/haproxy", "vipcheck.service", "listeners.service"]
+                    .iter()
+                    .any(|name| file.path.contains(name))
             });
             files
         };
         assert_eq!(other_files(&document), other_files(EXAMPLE_PLATFORM));
+    }
+
+    #[test]
+    fn the_icmp_filter_has_the_ports_that_haproxy_connects_to() {
+        let files = render_files(&edited_example(&[LISTENERS]), &[]);
+        assert!(content(&files, "listeners.service").contains(" { 30080, 30443, 32000 } drop"));
+        assert!(
+            content(&files, "haproxy.service.d/50-bareplane.conf").contains("Wants=bareplane-listeners.")
+        );
+        assert!(!render_files(EXAMPLE_PLATFORM, &[]).iter().any(|file| file.content.contains("-listeners")));
     }
 
     #[test]

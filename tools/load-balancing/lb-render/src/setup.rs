@@ -10,7 +10,7 @@ use platform::{CheckMode, Failover, Host, LoadBalancing, Platform};
 use serde::Serialize;
 
 use crate::backlog::Backlog;
-use crate::listeners::ListenerSetup;
+use crate::listeners::{self, ListenerSetup};
 
 /// Rendering options that are not in the platform document.
 #[derive(clap::Args)]
@@ -131,6 +131,8 @@ pub(crate) struct BalancerSetup {
     /// Whether the master sends a gratuitous ARP every second.
     has_fast_garp_refresh: bool,
     pub(crate) listeners: Vec<ListenerSetup>,
+    /// The ports that the listeners connect to, separated by commas.
+    node_ports: String,
     /// The options with which ha-vipcheck keeps the address for the listeners, each after a space.
     fallback_options: String,
     pub(crate) backlog: Backlog,
@@ -229,6 +231,7 @@ impl BalancerSetup {
             has_slow_rise: platform.cluster.failover == Failover::Fast && servers(platform)?.len() > 1,
             has_fast_garp_refresh: platform.cluster.failover == Failover::Fast,
             listeners: listeners.collect::<Result<_, _>>()?,
+            node_ports: listeners::node_ports(&balancing.listeners),
             backlog: Backlog::MINIMUM,
             check: Check::new(balancing),
             paths: Paths::new(balancing, options),
