@@ -50,16 +50,24 @@ cat >refused.py <<'END'
 import runpy, sys
 job = runpy.run_path("job.py")
 spark = job["start_session"]({})
+def print_endpoint(): print("endpoint", spark._jsparkSession.sessionState().newHadoopConf().get("fs.s3a.endpoint"))
+print_endpoint()
+job["use_endpoint"](spark, "http://127.0.0.1:2")
+print_endpoint()
 options = {"spark.sql.catalog.lake.credential": "id:marker4", "spark.sql.catalog.lake.token": "marker5"}
 print(spark._jsparkSession.sessionState().conf().redactOptions(spark._jvm.PythonUtils.toScalaMap(options)).toString())
 sys.argv[1:] = ["--once", "--checkpoint", "checkpoint"]
 job["main"]()
 END
 spark_submit submit
-expect 1 ./submit --conf spark.log.level=INFO refused.py
+AWS_ENDPOINT_URL=http://127.0.0.1:1 expect 1 ./submit --conf spark.log.level=INFO refused.py
 cat "$OUT" "$ERR" >messages
 for text in 'Distinct aggregations are not supported' kafka.ssl.keystore.key lake.credential; do
   grep -qF "$text" messages || fail "Spark has not printed: $text"
 done
 expect 1 grep -cF -e "$(sed -n 2p key)" -e marker messages
 proved "Spark prints the plan of a refused query without the key, the passwords and a catalog's login"
+
+[ "$(grep -cx 'endpoint http://127.0.0.1:1' messages)" = 2 ] || fail "the endpoints are: $(grep ^endpoint messages)"
+grep -q "uses Spark's fs.s3a.endpoint" messages || fail "an ignored variable is not named"
+proved "AWS_ENDPOINT_URL applies only if Spark has no endpoint of its own"

@@ -100,7 +100,7 @@
 //! The state of a query has four partitions for each executor of its first run, which limits how far it scales.
 //!
 //! A checkpoint in `file:` is on a volume with `ReadWriteMany`. For `s3a:`, put the `AWS_` variables into the Secret
-//! `PIPELINE-STEP`, with `AWS_ENDPOINT_URL` for another server than Amazon's. That Secret also has the document's
+//! `PIPELINE-STEP`, with `AWS_ENDPOINT_URL` for another server than Amazon's, unless Spark has `fs.s3a.endpoint`. That Secret also has the document's
 //! variables and files; a message names the keys of the files.
 //!
 //! # Exit status

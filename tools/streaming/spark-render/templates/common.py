@@ -18,12 +18,23 @@ SECRET_OPTIONS = "(?i)keystore|jaas|credential"
 
 def start_session(settings: dict[str, str]) -> SparkSession:
     settings = {"spark.sql.session.timeZone": "UTC", **settings}
-    if endpoint := os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL"):
-        settings |= {"spark.hadoop.fs.s3a.endpoint": endpoint, "spark.hadoop.fs.s3a.path.style.access": "true",
-                     "spark.hadoop.fs.s3a.endpoint.region": os.environ.get("AWS_REGION", "us-east-1")}
     spark = SparkSession.builder.appName(NAME).config(map=settings).getOrCreate()
+    if endpoint := os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL"):
+        use_endpoint(spark, endpoint)
     spark.conf.set(REDACTION, f"{spark.conf.get(REDACTION)}|{SECRET_OPTIONS}")
     return spark
+
+
+def use_endpoint(spark: SparkSession, endpoint: str) -> None:
+    """Points s3a: at the endpoint, unless Spark's own settings name one."""
+    hadoop = spark.sparkContext._jsc.hadoopConfiguration()
+    if not (configured := hadoop.get("fs.s3a.endpoint")):
+        hadoop.set("fs.s3a.endpoint", endpoint)
+        hadoop.set("fs.s3a.path.style.access", "true")
+        hadoop.set("fs.s3a.endpoint.region", os.environ.get("AWS_REGION") or hadoop.get("fs.s3a.endpoint.region") or "us-east-1")
+    if configured != endpoint:
+        source = "Spark's fs.s3a.endpoint, not AWS_ENDPOINT_URL" if configured else "AWS_ENDPOINT_URL"
+        print(f"{NAME}: s3a: uses {source}", file=sys.stderr)
 
 
 def start_local_session(settings: dict[str, str]) -> SparkSession:
