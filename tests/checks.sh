@@ -20,7 +20,7 @@ lint_python() {
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
     "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,pods}.py \
       tools/*/spark-render/templates/{common,query}.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,kafka_coordinator}.py tests/conformance/*.py &&
+    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,idle_pods,kafka_coordinator}.py tests/conformance/*.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/soak && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys
 }
 
