@@ -4,7 +4,7 @@
 #   cluster_lab SIZE [VERSION]       brings it up, and writes its document to $WORK/platform.yaml
 #   flow NAME ARG…                   runs scripts/NAME against it
 #   observed COMMAND…                runs the command while clients use the API, and etcd's members are watched
-#   kill_at_each_step COMMAND…       kills the command after each new step, and runs it again
+#   kill_at_steps N COMMAND…         kills the command after every Nth new step, and runs it again
 #
 # With KEEP_LAB=name the lab has that name and outlives the test, and the next test uses it as it is.
 
@@ -157,13 +157,15 @@ assert_no_failed_request() {
   echo "observed: $(observation_text)"
 }
 
-# kill_at_each_step COMMAND…: kills the command's process group as soon as it prints a successful step that it has not
-# printed before, and starts it again, until it exits by itself. Returns that status, prints the output of all runs,
-# and sets KILLED to the number of kills. Steps differ by their record without its numbers, times and host; with SOAK=1
-# the host counts too, which takes about three times as long.
-kill_at_each_step() {
+# kill_at_steps N COMMAND…: kills the command's process group at every Nth successful step that it has not printed before,
+# and starts it again, until it exits by itself. Returns that status, prints the output of all runs, and sets KILLED to the
+# number of kills. SEED chooses the first of them. Steps differ by their record without its numbers, times and host. With
+# SOAK=1 the host counts too, and N is 1.
+kill_at_steps() {
   local -A seen=()
-  local line chunk step is_killed status
+  local interval=$1 line chunk step is_killed status
+  shift
+  [ -z "${SOAK:-}" ] || interval=1
   KILLED=0
   while [ $KILLED -lt 200 ]; do
     rm -f "$WORK/steps.fifo"
@@ -182,7 +184,9 @@ kill_at_each_step() {
         step=$line
         [[ -n ${SOAK:-} || ! $step =~ \"host\":\"[^\"]+\" ]] || step=${step/"${BASH_REMATCH[0]}"/\"host\"}
         while [[ $step =~ \"[a-z_]+\":([0-9.]+|\"[0-9]{4}-[0-9-]{5}T[^\"]*\") ]]; do step=${step/"${BASH_REMATCH[0]}"/}; done
-        [ -n "${seen[$step]:-}$is_killed" ] || { kill -KILL -- "-$JOB" 2>/dev/null && is_killed=yes; } || true
+        if [ -z "${seen[$step]:-}$is_killed" ] && (((${#seen[@]} + ${SEED:-1}) % interval == 0)); then
+          ! kill -KILL -- "-$JOB" 2>/dev/null || is_killed=yes
+        fi
         seen[$step]=yes
       fi
       line=""

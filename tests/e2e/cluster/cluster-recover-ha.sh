@@ -61,7 +61,7 @@ proved "with one etcd member down, a renewal is refused and changes nothing, and
 
 declare -A pids
 for host in "${PLANES[@]}"; do pids[$host]=$(pod_pids "$host"); done
-expect 0 observed kill_at_each_step renew
+expect 0 observed kill_at_steps 1 renew
 assert_no_failed_request
 for host in "${PLANES[@]}"; do
   for port in 6443 2379 2380; do is_served_for "$host" $port 300 || fail "$host:$port has an old certificate"; done
@@ -72,7 +72,7 @@ assert_records 'length == 0'
 proved "killed at $KILLED steps, the renewal finishes without a failed request; a second run changes nothing"
 
 lose_quorum
-expect 0 kill_at_each_step restore
+expect 0 kill_at_steps 1 restore
 assert_restored "${PLANES[@]}"
 proved "killed at $KILLED steps, the restore finishes"
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # cluster-renew restarts pods that were renewed by hand, brings back a cluster whose certificates have all expired, and
 # renews the kubelets' certificates.
-# Weight: 1.5
+# Weight: 1
 # Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery

@@ -1,7 +1,7 @@
 #!/bin/bash
 # The backup timer and cluster-backup write archives that tar opens. cluster-restore brings a single control plane back
 # from them: with the keys of that time, without its PKI, and on a new disk.
-# Weight: 1.5
+# Weight: 1
 # Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery
@@ -93,7 +93,7 @@ proved "a healthy cluster, another cluster's backup, a damaged one and a missing
 hosts exec cp1 rm -r /etc/kubernetes/pki
 hosts exec cp1 sed -i "s|\"secret\": .*|\"secret\": \"$(openssl rand -base64 32)\"|" $KEYS
 destroy_etcd cp1
-expect 0 kill_at_each_step restore --from "$BACKUP"
+expect 0 kill_at_steps 1 restore --from "$BACKUP"
 [ "$KILLED" -ge 3 ] || fail "only $KILLED kills"
 { has_configmap early && ! has_configmap late && [ "$(secret early)" = cuckoo ]; } || fail "not the objects of the backup"
 assert_deployment_runs after-restore

@@ -115,7 +115,7 @@ steps() {
     sleep $pause
   done
 }
-expect 0 observed kill_at_each_step steps
+expect 0 observed kill_at_steps 1 steps
 [ "$KILLED" = 3 ] || fail "$KILLED kills for three steps"
 assert_records 'map(.step) == ["one", "one", "two", "one", "two", "three", "one", "two", "three"]'
 assert_no_failed_request

@@ -1,9 +1,11 @@
 #!/bin/bash
 # node-roll on two workers with an application: what the plan names, replicas that share a node, and a roll that stalls.
+# No request fails while cluster-up changes a setting of the kubelets, or upgrades containerd. That is a stand-in: Debian's
+# containerd with another version string, in a package like Docker's.
 # Weight: 1.5
 # Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
-uses cluster application
+uses cluster application operations
 cluster_lab small+
 deploy_application
 
@@ -55,6 +57,26 @@ assert_findings '["no-ready-replica warn default/deployment/pinned"]'
 [ "$(xargs <"$WORK/checked")" = "w1 w2" ] || fail "the check ran after $(xargs <"$WORK/checked")"
 kubectl delete deployment pinned >/dev/null
 proved "both workers are drained, the second with both replicas, and no request fails"
+
+up() { flow cluster-up --allow-downtime "$@" "$WORK/platform.yaml"; }
+kubelet_prepare
+expect 0 observed up apply
+assert_no_failed_request
+within 120 kubelet_is_done
+proved "no request fails while a setting reaches the kubelets"
+
+containerd_prepare >"$ERR" 2>&1 || fail "the stand-in cannot be made"
+expect 1 up plan
+assert_records '[.[] | select(.diff // "" | test("^-containerd 1[.]6[.][0-9]+\n[+]containerd 1[.]7\n$")).host] | sort == ["cp1", "w1", "w2"]'
+expect 0 observed up apply
+assert_no_failed_request
+assert_records '[.[] | select(.record == "step" and (.step | IN("drain", "containerd"))) | "\(.host) \(.step)"] ==
+  [("cp1", "w1", "w2") | . + " drain", . + " containerd"]'
+within 60 containerd_is_done
+hosts exec w1 systemctl -q is-enabled containerd || fail "containerd does not start at boot"
+expect 0 up apply
+[ ! -s "$OUT" ] || fail "the second run prints records"
+proved "containerd is replaced on one drained node after the other, and no request fails"
 
 hosts exec w2 ctr -n k8s.io images remove "$WEB_IMAGE" >/dev/null
 expect 3 observed roll apply --drain --ready-timeout 10s -- true

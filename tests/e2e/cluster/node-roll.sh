@@ -1,7 +1,7 @@
 #!/bin/bash
 # node-roll and cluster-reboot on one control plane, one balancer and a worker: budgets, cordons, the lock, interrupted
 # steps, and updates.
-# Weight: 1.5
+# Weight: 1
 # Needs: root, need_cluster_hosts
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A flag and Pod Security reach three API servers without a failed request, although cluster-up is killed at each step.
+# A flag and Pod Security reach three API servers without a failed request, although cluster-up is killed.
 # Weight: 2
 # Needs: root, need_cluster_hosts
 # Suite: extended
@@ -18,7 +18,7 @@ assert_records 'any(.severity == "critical" and .tool == "node-roll") and all(.r
 start_etcd_member cp2
 proved "with one etcd member down, the change is refused"
 
-expect 0 observed kill_at_each_step up
+expect 0 observed kill_at_steps 3 up
 assert_no_failed_request
 for name in cp1 cp2 cp3; do has_flag $name kube-apiserver --event-ttl=7h || fail "the API server of $name lacks the flag"; done
 [[ $(uploaded kubeadm-config) == *event-ttl* ]] || fail "kubeadm-config lacks the flag"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # cluster-up installs manifests and charts in order, repairs and prunes them, and removes them only on request.
-# Weight: 1.5
+# Weight: 1
 # Needs: root, need_cluster_hosts, need_forge HELM kubernetes-helm, need_forge HELM3 kubernetes-helm=3.19.0
 . "$(dirname "$0")/../lib.sh"
 uses cluster

@@ -1,29 +1,15 @@
 #!/bin/bash
-# cluster-up upgrades containerd on drained nodes, and Calico with its rollout. Both are stand-ins: Debian's containerd
-# with another version string, in a package like Docker's; and a DaemonSet of pause containers under Calico's names.
-# Weight: 1.5
+# cluster-up upgrades Calico with its rollout. It is a stand-in: a DaemonSet of pause containers under Calico's names.
+# Weight: 1
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
-uses cluster operations
+uses cluster
 cluster_lab small
 up() { flow cluster-up --allow-downtime "$@" "$WORK/platform.yaml"; }
 
-containerd_prepare >"$ERR" 2>&1 || fail "the stand-in cannot be made"
 for name in cp1 w1; do
   for tag in v3.31.7 v3.32.1; do hosts exec $name ctr -n k8s.io images tag registry.k8s.io/pause:3.10.1 "images.test/calico/node:$tag" >/dev/null; done
 done
-
-expect 1 up --plan
-assert_records '[.[] | select(.diff // "" | test("^-containerd 1[.]6[.][0-9]+\n[+]containerd 1[.]7\n$")).host] | sort == ["cp1", "w1"]'
-expect 0 up
-assert_records '[.[] | select(.record == "step" and (.step | IN("drain", "containerd"))) | "\(.host) \(.step)"] ==
-  ["cp1 drain", "cp1 containerd", "w1 drain", "w1 containerd"]'
-within 60 containerd_is_done
-hosts exec w1 systemctl -q is-enabled containerd || fail "containerd does not start at boot"
-expect 0 up
-[ ! -s "$OUT" ] || fail "the second run prints records"
-proved "containerd is replaced on one drained node after the other, and the kubelets report the new one"
 
 # manifest VERSION: a pod counts as available after some seconds, so that a run which does not wait would be noticed.
 manifest() {
