@@ -33,6 +33,7 @@ SIGNALS = {"closed": signal.SIGTERM, "silent": signal.SIGTERM, "full": signal.SI
 PORTS = itertools.count(20000)
 # Commands that wait cost nothing, but many that start at once would delay those that are ending.
 STARTING = threading.Semaphore(4)
+SECONDS_TO_END: list[float] = []
 
 
 class DeadServer:
@@ -92,13 +93,15 @@ def check(line: str, template: Path) -> list[str]:
             # Ctrl-C reaches the whole job.
             send = signal_group if SIGNALS[server.kind] == signal.SIGINT else subprocess.Popen.send_signal
             send(process, SIGNALS[server.kind])
-        deadline = time.monotonic() + LIMIT_SECONDS
+        signalled_at = time.monotonic()
+        deadline = signalled_at + LIMIT_SECONDS
         problems = []
         for server, process, _ in runs:
             try:
                 process.wait(max(deadline - time.monotonic(), 0))
             except subprocess.TimeoutExpired:
                 problems.append(f"{line}: still runs after {SIGNALS[server.kind].name}, with a {server.kind} port")
+        SECONDS_TO_END.append(time.monotonic() - signalled_at)
         return problems
 
 
@@ -116,7 +119,9 @@ def main(template: Path) -> list[str]:
     listed = {case.split()[0] for case in cases}.union(*exemptions.values())
     problems = [f"{crate.name}: add a case" for crate in ROOT.glob("tools/*/*") if crate.name not in listed and has_client(crate)]
     with ThreadPoolExecutor(len(cases)) as pool:
-        return problems + [problem for found in pool.map(lambda case: check(case, template), cases) for problem in found]
+        problems += [problem for found in pool.map(lambda case: check(case, template), cases) for problem in found]
+    print(f"timed: the slowest end after a signal: {max(SECONDS_TO_END, default=0):.1f} s, promised {LIMIT_SECONDS} s")
+    return problems
 
 
 if __name__ == "__main__":

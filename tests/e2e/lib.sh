@@ -34,6 +34,10 @@ end_test() {
 
 proved() { echo "proved: $* ($SECONDS s)"; }
 
+# record_time WHAT SECONDS PROMISED: the ledger keeps a time that a manual promises, and the verdict names it if it is
+# late. It fails no test, since the machine may be loaded.
+record_time() { echo "timed: $1: $2 s, promised $3 s"; }
+
 fail() {
   echo "failed: $*"
   exit 1

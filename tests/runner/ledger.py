@@ -9,10 +9,19 @@ from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 PASSING = ("passed", "flaky")
 # The caveat of a run with SOAK=1, whose tests take longer.
 SOAK = "a soak"
+
+
+class Timing(NamedTuple):
+    """A time that a manual promises (`record_time` in tests/e2e/lib.sh)."""
+
+    what: str
+    seconds: float
+    promised: float
 
 
 @dataclass(frozen=True, order=True)
@@ -28,6 +37,7 @@ class Entry:
     machine: str
     # Why the result says nothing about the commit, such as uncommitted changes; empty if it does.
     caveat: str
+    timings: tuple[Timing, ...] = ()
 
 
 def append(path: Path, entry: Entry) -> None:
@@ -45,9 +55,10 @@ def read(path: Path) -> list[Entry]:
     lines = path.read_text(encoding="utf-8", errors="replace").splitlines() if path.exists() else []
     for number, line in enumerate(lines, start=1):
         try:
-            record = json.loads(line)
+            record = {"timings": [], **json.loads(line)}
             fields = {field.name: record[field.name] for field in dataclasses.fields(Entry)}
             fields["skipped_parts"] = tuple(fields["skipped_parts"])
+            fields["timings"] = tuple(Timing(*timing) for timing in fields["timings"])
             entries.add(Entry(**fields))
         except (ValueError, KeyError, TypeError):
             print(f"run: {path} line {number} is no entry, and is left out", file=sys.stderr)

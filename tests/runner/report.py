@@ -2,6 +2,7 @@
 
 import os
 import platform
+import re
 from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
@@ -12,6 +13,13 @@ import sandbox
 from schedule import Result
 
 IS_CI = os.environ.get("CI") == "true"
+TIMING = re.compile(r"timed: (.+): (\d+(?:\.\d+)?) s, promised (\d+) s")
+
+
+def print_late(test: str, timings: Sequence[ledger.Timing]) -> None:
+    for what, seconds, promised in timings:
+        if seconds > promised:
+            print(f"late: {test} ({what}: {seconds:g} s, promised {promised:g} s)", flush=True)
 
 
 class Report:
@@ -31,11 +39,12 @@ class Report:
             with open(path, "a", encoding="utf-8") as results:
                 print(outcome, 1, round(seconds), name, detail, sep="\t", file=results)
 
-    def record(self, test: str, outcome: str, seconds: float = 0, retries: int = 0, skipped_parts: Sequence[str] = ()) -> None:
+    def record(self, test: str, outcome: str, result: Result | None = None, timings: Sequence[ledger.Timing] = ()) -> None:
         commit, caveat = self.subject(test)
         at = datetime.now(UTC).isoformat(timespec="microseconds")
-        entry = ledger.Entry(at, commit, test, outcome, round(seconds, 1), retries, tuple(skipped_parts), platform.node(), caveat)
-        ledger.append(self.ledger_path, entry)
+        seconds = round(result.exit.seconds, 1) if result and result.exit else 0
+        retries, parts = (result.retries, tuple(part for part, _ in result.skipped_parts)) if result else (0, ())
+        ledger.append(self.ledger_path, ledger.Entry(at, commit, test, outcome, seconds, retries, parts, platform.node(), caveat, tuple(timings)))
 
     def add_skip(self, test: str, reason: str) -> None:
         self.record(test, "skipped")
@@ -50,8 +59,10 @@ class Report:
             return
         # A first failure is recorded at once, since the run may be interrupted before its retry.
         outcome = "failed" if result.outcome == "retrying" else result.outcome
-        self.record(name, outcome, ended.seconds, result.retries, [part for part, _ in result.skipped_parts])
         lines = result.log.read_text(encoding="utf-8", errors="replace").splitlines()
+        timings = [ledger.Timing(found[1], float(found[2]), float(found[3])) for line in lines if (found := TIMING.fullmatch(line))]
+        self.record(name, outcome, result, timings)
+        print_late(name, timings)
         status = "timed out" if ended.status == sandbox.TIMED_OUT else f"status {ended.status}"
         if result.outcome in ledger.PASSING:
             for part, reason in result.skipped_parts:
@@ -87,5 +98,6 @@ def print_verdict(commit: str, tests: Sequence[str], entries: Sequence[ledger.En
         counts[outcome] += 1
         if outcome != "passed" or detail:
             print(f"{outcome}: {test}" + (f" ({detail})" if detail else ""))
+        print_late(test, result.timings if result else ())
     print(f"{commit[:9]}:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in ("passed", "failed", "flaky", "not run")))
     return counts["failed"] + counts["not run"] == 0

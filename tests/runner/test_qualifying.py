@@ -134,6 +134,14 @@ class Checkouts(unittest.TestCase):
         self.assertEqual(self.run_in("first", "--verdict")[0], 0)
         self.assertIn("flaky: a/two", self.output)
 
+    def test_a_late_time_is_named_and_fails_nothing(self):
+        (self.top / "first/docs/guide.md").write_text("echo 'timed: mail: 301 s, promised 300 s'; echo 'timed: page: 0.5 s, promised 1 s'\n")
+        self.git("first", "commit", "-am", "times")
+        self.assertEqual(self.run_in("first", "--resume")[0], 0)
+        self.assertEqual(json.loads(self.ledger("first").read_text().splitlines()[0])["timings"], [["mail", 301, 300], ["page", 0.5, 1]])
+        self.assertEqual(self.run_in("first", "--verdict")[0], 0)
+        self.assertEqual([line for line in self.output.splitlines() if "late" in line], ["late: a/one (mail: 301 s, promised 300 s)"])
+
     def test_uncommitted_changes_and_old_commands_qualify_nothing(self):
         (self.top / "first/new").touch()
         self.run_in("first", "--resume")

@@ -33,16 +33,16 @@ echo '{"host":"w1","key":"bareplane.checks","value":"[]"}' | expect 1 zbx-send -
 proved "every host's agent and checks reach Zabbix, and so does the BMC; values without the key are refused"
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
-# status_has FILTER. It ignores notes, and warnings about this machine: a nearly full disk, and load that delays requests.
-status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not) and (.status == \"fail\" or (.target | contains(\" on \") | not)))) as \$findings | length >= 10 and ($1)"; }
+# status_has FILTER: $findings has all but the notes.
+status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and .severity != \"info\")) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
 has_mail "$WORK/mail" '^Problem: Test' || fail "no test message has arrived"
 await_green
 eventually 90 status --format text
 cat "$OUT"
-eventually 90 status --format html
-grep -q 'class="summary \(pass\|warn\)"' "$OUT" || fail "the page has no good summary"
+has_green_page() { status --format html | grep -c 'class="summary pass"'; }
+eventually 90 has_green_page
 eventually 90 status --format prometheus
 grep -qx 'bareplane_area_status{cluster="main",area="logs",status="pass"} 1' "$OUT" || fail "no metric for the logs"
 proved "the status is green"

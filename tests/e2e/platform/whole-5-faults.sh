@@ -24,6 +24,10 @@ proved "a host with all pods of the page is refused, and the command of the stat
 expect 0 as_client guide 11
 cat "$OUT"
 [ "$(grep -c ' ok$' "$OUT") $(grep -cE '^w[12] .* of [0-9]+( +[0-9]+ s){3} +ok$' "$OUT")" = "7 2" ] || fail "a turn or a time is missing"
+while read -r name out_of_services rescheduled; do
+  record_time "$name leaves its Services" "$out_of_services" 25
+  record_time "the pods of $name are replaced" "$rescheduled" 60
+done < <(awk '/^w[12] / {print $1, $(NF - 6), $(NF - 4)}' "$OUT")
 proved "each host is cut off in turn; the workers leave their Services, and their pods are replaced"
 
 roll_out="sleep 1 && retry -- '$KUBERNETES/bin/kubectl' --kubeconfig admin.conf --request-timeout 5s -n shop rollout restart deployment/basket"

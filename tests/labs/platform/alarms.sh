@@ -98,7 +98,8 @@ assert_alarms() {
   for fault; do
     eventually 330 first_mail "${since[$fault]}" "^Problem: .*(${SUBJECTS[$fault]})"
     assert_records ".[0] | .to == \"oncall@shop.lan\" and (.body | test(\"next: .\") and test(\"man bareplane-alarms\"))"
-    proved "$(jq -r "\"\\(.subject), after \\(.time - ${since[$fault]}) s\"" "$OUT")"
+    record_time "the mail about $fault" "$(jq ".time - ${since[$fault]}" "$OUT")" 300
+    proved "$(jq -r .subject "$OUT")"
   done
   for fault; do since[$fault]=$EPOCHSECONDS && expect 0 "mend_$fault"; done
   for fault; do eventually 600 first_mail "${since[$fault]}" "^Resolved: .*(${SUBJECTS[$fault]})"; done
