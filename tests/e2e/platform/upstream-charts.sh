@@ -45,7 +45,7 @@ job report_ready
 
 export LOGS_PASSWORD=logs-secret
 # MetalLB's webhook and the API of metrics-server cannot answer.
-edit_document '.cluster.kubelet_certificates = true | .endpoints = {elasticsearch: ["https://10.79.3.100:9200"], kafka: ["10.79.3.100:9094"]} |
+edit_document '.cluster.kubelet_certificates = "signed" | .endpoints = {elasticsearch: ["https://10.79.3.100:9200"], kafka: ["10.79.3.100:9094"]} |
   .logins.elasticsearch = {user: "admin", password: "env:LOGS_PASSWORD", ca_file: "\($work)/ca.crt"} |
   .addons = [{name: "traefik"}, {name: "local-path"}, {name: "argocd"},
     {name: "metallb", values: {addresses: ["10.79.3.200/29"], crds: {validationFailurePolicy: "Ignore"}}},
