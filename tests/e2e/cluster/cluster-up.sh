@@ -166,11 +166,14 @@ within 60 voters_are 3
 [ "$(hosts exec lb1 cat /proc/sys/net/ipv4/conf/eth0/arp_ignore)" = 1 ] || fail "lb1's kernel parameters wait for a boot"
 proved "the cluster has three control planes, a worker and three voting etcd members"
 
+daemons() { for name in $(host_names); do hosts exec "$name" pgrep -x 'haproxy|keepalived|kubelet|containerd'; done; }
 file_metadata >"$WORK/stamps"
+running=$(daemons)
 assert_converged "the second run changed something"
 [ "$(file_metadata)" = "$(cat "$WORK/stamps")" ] || fail "the second run wrote something: $(diff <(file_metadata) "$WORK/stamps" | head -5)"
+[ "$(daemons)" = "$running" ] || fail "the second run restarted a daemon"
 assert_converged "the plan still has something" --plan
-proved "the second run: no record, no inode and no time changed on any host"
+proved "the second run: no record, no inode, no time and no daemon changed on any host"
 
 printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'mode: nftables' >"$WORK/proxy.yaml"
 printf '%s\n' 'apiVersion: kubeadm.k8s.io/v1beta4' 'kind: ClusterConfiguration' 'scheduler: {extraArgs: [{name: profiling, value: "false"}]}' >"$WORK/flag.yaml"

@@ -26,7 +26,7 @@ ship() {
   job logs-up "${server[@]}" --index "twin-$TWIN" --state state "$PWD/logs/*.log" >&2
   local status=0
   wait_for 60 has_events "$1" || status=$?
-  kill "-$2" -- "-$JOB" && wait_child 60 "$JOB" 2>/dev/null || true
+  { kill "-$2" -- "-$JOB" && wait_child 60 "$JOB" 2>/dev/null; } || true
   return $status
 }
 events() {

@@ -13,6 +13,9 @@ cluster_lab small
 cd "$WORK"
 up() { flow cluster-up --part addons "$@" "$WORK/platform.yaml"; }
 
+edit_document '.cluster.kubelet_certificates = "signed"' # for metrics-server
+expect 0 flow cluster-up apply --allow-downtime "$WORK/platform.yaml"
+
 # The repositories cannot be reached, so the charts are saved as cluster-download would.
 mkdir platform.downloads
 for pair in traefik:traefik local-path:local-path-provisioner argocd:argo-cd metallb:metallb metrics-server:metrics-server \
@@ -45,7 +48,7 @@ job report_ready
 
 export LOGS_PASSWORD=logs-secret
 # MetalLB's webhook and the API of metrics-server cannot answer.
-edit_document '.cluster.kubelet_certificates = "signed" | .endpoints = {elasticsearch: ["https://10.79.3.100:9200"], kafka: ["10.79.3.100:9094"]} |
+edit_document '.endpoints = {elasticsearch: ["https://10.79.3.100:9200"], kafka: ["10.79.3.100:9094"]} |
   .logins.elasticsearch = {user: "admin", password: "env:LOGS_PASSWORD", ca_file: "\($work)/ca.crt"} |
   .addons = [{name: "traefik"}, {name: "local-path"}, {name: "argocd"},
     {name: "metallb", values: {addresses: ["10.79.3.200/29"], crds: {validationFailurePolicy: "Ignore"}}},
