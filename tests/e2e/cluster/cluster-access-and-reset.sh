@@ -29,6 +29,24 @@ expect 2 flow cluster-kubeconfig --user ben --out "$WORK/other.conf" "$PLATFORM_
 cmp "$LAB_KUBECONFIG" "$WORK/other.conf" || fail "another kubeconfig was replaced"
 proved "a person gets a short-lived kubeconfig with the rights of one role"
 
+access() { flow cluster-kubeconfig "$@" "$PLATFORM_FILE"; }
+expect 0 issue --role cluster-admin
+expect 0 issue --role view --namespace default
+assert_records 'map(select(.check == "other-role").current) == ["clusterrolebinding/bareplane:Ana Lima:cluster-admin"]'
+kubectl create clusterrolebinding oncall --clusterrole edit --group oncall >/dev/null
+expect 0 access --list
+assert_records 'map([.user, .group, .role]) == [["Ana Lima", null, "cluster-admin"], ["Ana Lima", null, "view"], ["Ana Lima", "oncall", "edit"]] and all(.expires_at)'
+expect 1 access --withdraw 'Ana Lima' --plan
+as_ana get nodes >/dev/null || fail "the plan has withdrawn a role"
+expect 1 access --withdraw 'Ana Lima'
+assert_records 'map(.action // .check) == ["delete", "delete", "access-remains"]'
+is_refused() { ! as_ana get pods; }
+within 30 is_refused
+kubectl delete clusterrolebinding oncall >/dev/null
+expect 0 access --withdraw 'Ana Lima'
+expect 0 issue --role view --namespace default
+proved "access is listed and withdrawn, and the roles that a user has beside the new one, or keeps, are named"
+
 # collect STATUS: collects a bundle, and unpacks it into $BUNDLE.
 BUNDLE=$WORK/bundle
 collect() {

@@ -67,6 +67,24 @@ expect 0 etcd-check verify "$BACKUP" "$WORK/opened/etcd.db"
 assert_records '.[0].cluster == "lab" and .[0].revision == .[1].revision'
 proved "cluster-backup fetches a private file that tar and sha256sum read, with the keys that the API server names"
 
+expect 0 etcd-check applied "$BACKUP"
+assert_records '.[0] | .parts == "backup" and (.document | contains("  backup: {schedule: \"off\"}\n"))'
+before=$(cluster_fingerprint && pod_pids cp1)
+expect 0 restore --test --from "$BACKUP"
+assert_records 'map([.check, .status, .current]) == [["secrets", "pass", "1 Secrets"]]'
+cp -r "$WORK/opened" "$WORK/rekeyed"
+(
+  cd "$WORK/rekeyed"
+  sed -i "s|\"secret\": .*|\"secret\": \"$(openssl rand -base64 32)\"|" files$KEYS
+  mapfile -t entries < <(cut -c67- SHA256SUMS)
+  sha256sum "${entries[@]}" >SHA256SUMS
+  tar --format=ustar -cf "$WORK/rekeyed.tar" "${entries[@]}" SHA256SUMS
+)
+expect 1 restore --test --from "$WORK/rekeyed.tar"
+assert_records 'map([.check, .status]) == [["secrets", "fail"]]'
+[ "$(cluster_fingerprint && pod_pids cp1)" = "$before" ] || fail "a test has changed the cluster"
+proved "the backup has the applied document; a test reads its Secret, and fails with another key"
+
 kubectl create configmap late >/dev/null
 before=$(cluster_fingerprint)
 expect 1 restore --from "$BACKUP"

@@ -47,6 +47,21 @@ assert_no_failed_request
 hosts exec lb1 sshd -T | grep -x 'passwordauthentication no' || fail "sshd accepts passwords"
 proved "the firewall and the hardening fail no request: $(observation_text)"
 
+tracked() { hosts exec lb1 cat /proc/sys/net/netfilter/nf_conntrack_count; }
+before=$(tracked)
+client curl -fsS --noproxy '*' -H 'Connection: close' "http://$LAB_VIP/?[1-500]" >/dev/null
+added=$(($(tracked) - before))
+[ $added -lt 50 ] || fail "500 connections through haproxy leave $added entries in the conntrack table"
+set_section "firewall: {open: [{port: 9000-9200/tcp}, {port: 9100/tcp}, {port: 6443/tcp, allow: [10.99.0.0/16]}]}"
+sed -i 's|node_cidrs: .*|node_cidrs: [10.79.3.0/25]|' platform.yaml
+expect 0 up apply nodes
+assert_records 'map(select(.check == "no-effect").why) == ["firewall.open[1]: 9100/tcp has no effect beside firewall.open[0]"]'
+connects w1 9100 || fail "a port of the range is closed"
+{ ! connects lb1 6443 && ! connects cp1 6443; } || fail "the API is open to all"
+set_section 'firewall: {open: [{port: 2379/tcp}]}'
+expect 0 up apply nodes
+proved "500 connections leave $added entries in the balancer's conntrack table; a range opens, and the API can be limited"
+
 add_cluster_setting 'kubelet_certificates: verified'
 sed -i "s|node_port: 30080|&, allow: [10.99.0.0/16]|" platform.yaml
 expect 0 up apply nodes,reconfigure,hardening --allow-downtime

@@ -140,6 +140,45 @@ expect 0 up
 assert_records 'map(select(.check == "addon-left-over").current) | sort == ["broken", "operator", "shop"]'
 addons "{name: shop, remove: true}, {name: broken, remove: true}, {name: operator, remove: true}"
 expect 0 up
-assert_changes '["delete add-on shop", "delete add-on broken", "delete add-on operator"]'
+assert_records 'map(select(.action == "delete").path) | map(select(startswith("add-on "))) == ["add-on shop", "add-on broken", "add-on operator"] and index("deployment/shop of add-on shop")'
 [ "$(kubectl get deployments,queues -A -o name)" = deployment.apps/coredns ] || fail "objects are left"
 proved "add-ons are removed on request only"
+
+mkdir -p ledger/templates
+printf 'apiVersion: v2\nname: ledger\nversion: 1.0.0\n' >ledger/Chart.yaml
+cat >ledger/templates/all.yaml <<'END'
+{{ range .Values.claims }}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: {{ . }} }, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: {{ . }} }}
+{{ end }}
+END
+ledger() { addons "{name: ledger, namespace: ledger, chart: ledger, values: {claims: [$1]}}"; }
+assert_objects() {
+  local found
+  found=$(kubectl -n ledger get pvc,configmap -o json | jq -r '.items[] | select(.metadata | .deletionTimestamp or .name == "kube-root-ca.crt" | not) | "\(.kind[:1])/\(.metadata.name)"' | xargs)
+  [ "$found" = "$1" ] || fail "the namespace has $found, not $1"
+}
+# Helm waits for a claim to be bound.
+for name in a b c d e f; do
+  kubectl create -f - <<<"{apiVersion: v1, kind: PersistentVolume, metadata: {name: $name}, spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], hostPath: {path: /srv/$name}}}" >/dev/null
+done
+for program in "$HELM/bin" "$WORK/launcher"; do
+  PATH=$program:$PATH
+  ledger 'a, b, c'
+  expect 0 up apply
+  ledger c
+  expect 1 up plan --delete-data ledger/persistentvolumeclaim/b
+  assert_changes '["update add-on ledger", "delete configmap/a of add-on ledger", "delete configmap/b of add-on ledger", "delete persistentvolumeclaim/b of add-on ledger"]'
+  assert_records 'map(select(.check == "data-kept").fix) == ["to delete it, add `--delete-data ledger/persistentvolumeclaim/a`"]'
+  expect 0 up apply --delete-data ledger/persistentvolumeclaim/b
+  assert_objects "P/a P/c C/c"
+  addons "{name: ledger, remove: true}"
+  expect 1 up plan
+  assert_records '.[0] == {record: "change-summary", class: "deletes-data", keys: ["addons[ledger].remove"]}'
+  expect 0 up apply
+  assert_objects "P/a P/c"
+  [ -z "$(kubectl -n ledger get secret -l owner=helm -o name)" ] || fail "the release remains"
+done
+proved "with Helm 4 and 3, claims outlast an upgrade and a removal unless they are named, and a new installation takes them over"

@@ -127,6 +127,22 @@ impl Node {
         files::remove(&self.root.path(path)).context(format!("removing {path}"))
     }
 
+    /// Restarts Bareplane's services that keep a kubeconfig in memory, if they run.
+    pub fn restart_agents(&self) {
+        // A pattern matches only the units that exist.
+        let mut command = std::process::Command::new("systemctl");
+        command.args([
+            "try-restart",
+            "bareplane-approver*",
+            "bareplane-logs-metadata*",
+            "bareplane-logs-pods*",
+        ]);
+        let options = process::RunOptions::with_timeout(Duration::from_mins(2));
+        if self.is_live && !process::run(&mut command, &options).is_ok_and(|output| output.exit.success()) {
+            cli::warn("restarting Bareplane's services has failed: see `systemctl --failed`");
+        }
+    }
+
     /// Creates a directory that only root can enter.
     pub fn create_private_dir(&self, path: &str) -> cli::Result<()> {
         let (location, context) = (self.root.path(path), format!("creating {path}"));

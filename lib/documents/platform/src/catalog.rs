@@ -1,8 +1,11 @@
 //! The add-ons that a document selects by name alone: their charts, and the ports at which clients reach them.
 
+use std::collections::BTreeSet;
+
+use host_records::ChangeClass::{self, Downtime, Impossible, Rolling};
 use serde_json::Value;
 
-use crate::{Addon, Listener, Platform};
+use crate::{Addon, KeyChange, Listener, Platform};
 
 /// The add-on with the address pool of `metallb`.
 pub const METALLB_POOL: &str = "bareplane-metallb-pool";
@@ -59,7 +62,63 @@ pub(crate) const CATALOG: [Entry; 9] = [
     ),
 ];
 
+/// The values that Bareplane itself reads, by add-on. None of them is a secret. A volume cannot shrink.
+pub(crate) const VALUE_CLASSES: [(&str, &str, ChangeClass); 10] = [
+    ("elastic", "ca_key", Rolling),
+    ("elastic", "memory", Rolling),
+    ("elastic", "replicas", Rolling),
+    ("elastic", "storage", Rolling),
+    ("elastic", "storage_class", Impossible),
+    ("kafka", "memory", Rolling),
+    // Each server is a controller, and Strimzi's quorum is static.
+    ("kafka", "replicas", Impossible),
+    ("kafka", "storage", Rolling),
+    ("kafka", "storage_class", Impossible),
+    ("metallb", "addresses", Downtime),
+];
+
+/// Parses a size such as `100Gi`.
+pub(crate) fn mebibytes(size: &Value) -> Option<u64> {
+    let parse =
+        |(unit, shift)| Some(u64::from(size.as_str()?.strip_suffix(unit)?.parse::<u32>().ok()?) << shift);
+    [("Mi", 0), ("Gi", 10), ("Ti", 20)].into_iter().find_map(parse)
+}
+
+/// Returns the changes of each value; `None` unless both are the same add-on of the catalog.
+pub(crate) fn value_changes(old: &Addon, new: &Addon) -> Option<Vec<KeyChange>> {
+    old.catalog_entry().and(new.catalog_entry())?;
+    let names: BTreeSet<_> = old.values.keys().chain(new.values.keys()).collect();
+    let change = |name: &String| {
+        let (before, after) = (old.value(name), new.value(name));
+        let is_shrunk = name == "storage" && mebibytes(&after) < mebibytes(&before);
+        let class = new.value_class(name).map_or(Rolling, |class| if is_shrunk { Impossible } else { class });
+        (before != after).then(|| KeyChange {
+            key: format!("addons[{}].values.{name}", new.name),
+            class,
+            before,
+            after,
+        })
+    };
+    Some(names.into_iter().filter_map(change).collect())
+}
+
 impl Addon {
+    /// Returns a value or its default; null if there is neither.
+    pub fn value(&self, name: &str) -> Value {
+        self.values.get(name).cloned().unwrap_or_else(|| match self.value_class(name).map(|_| name) {
+            Some("replicas") => DEFAULT_REPLICAS.into(),
+            Some("memory") => "2Gi".into(),
+            Some("storage") => "100Gi".into(),
+            _ => Value::Null,
+        })
+    }
+
+    /// Returns the class of a value that Bareplane itself reads.
+    pub(crate) fn value_class(&self, name: &str) -> Option<ChangeClass> {
+        let addon = self.catalog_entry()?.name;
+        VALUE_CLASSES.iter().find(|entry| (entry.0, entry.1) == (addon, name)).map(|entry| entry.2)
+    }
+
     /// Returns the number of servers of the add-on `elastic` or `kafka`.
     pub fn replicas(&self) -> u16 {
         let replicas = self.values.get("replicas").and_then(Value::as_u64);

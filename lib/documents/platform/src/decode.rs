@@ -181,6 +181,7 @@ fn decode_network(field: &Field) -> Option<Network> {
         node_mask: keys.optional_or("node_mask", defaults::node_mask(), |f| f.integer(1..=32)),
         node_mask6: keys.optional_or("node_mask6", defaults::node_mask6(), |f| f.integer(1..=128)),
         vips: keys.optional_or("vips", Vec::new(), |f| f.list(rules::address)),
+        extra_vips: keys.optional_or("extra_vips", Vec::new(), |f| f.list(rules::address)),
         api_endpoint: keys.optional("api_endpoint", operation::api_endpoint),
         api_port: decode_port(&mut keys, "api_port", defaults::api_port()),
         mtu: keys.optional_or("mtu", defaults::mtu(), |f| f.integer(1280..=65535)),

@@ -2,9 +2,10 @@
 //!
 //! [`parse`] turns `platform.yaml` into a [`Platform`] with its [`Cluster`], [`Network`] and [`Host`]s. Every
 //! default is filled in. An invalid document yields all of its [`Problem`]s at once, each with its position.
-//! A [`Selector`] filters hosts. The format is described in bareplane-platform(5).
+//! A [`Selector`] filters hosts, and [`changes`] compares two documents. The format is described in bareplane-platform(5).
 
 mod catalog;
+mod changes;
 mod check;
 mod decode;
 mod defaults;
@@ -13,6 +14,7 @@ mod model;
 mod node_groups;
 mod operation;
 mod protection;
+mod redact;
 mod rules;
 #[cfg(feature = "schema")]
 mod schema;
@@ -24,6 +26,7 @@ mod switches;
 mod view;
 
 pub use catalog::{METALLB_POOL, host_and_port};
+pub use changes::{KeyChange, MOVING_THE_ADDRESS, changes, key_classes};
 pub use check::networks::list_networks as networks;
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
@@ -31,7 +34,7 @@ pub use model::{
 };
 pub use node_groups::{NodeGroup, NodeSettings, Taint};
 pub use operation::{
-    CniPort, Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, Proxy, Selinux, TurnCheck,
+    Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, PortRange, Proxy, Selinux, TurnCheck,
 };
 pub use protection::{Firewall, Hardening, KubeletCertificates, OpenPort, Tls};
 #[cfg(feature = "schema")]

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use cidr::{Cidr, Family};
 use serde::Serialize;
 
+use crate::changes::classes;
 use crate::node_groups::NodeGroup;
 use crate::operation::{Kubeadm, Maintenance, OtherCni, Packages, Proxy, Selinux};
 use crate::services::{Addon, ImageUpdates, Logging, Logins, Monitoring};
@@ -67,6 +68,12 @@ pub struct Platform {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_updates: Option<ImageUpdates>,
 }
+
+classes!(Platform {
+    AtOnce: version, defaults, hosts, packages, maintenance, firewall, hardening, endpoints, logins,
+        monitoring, logging, addons, image_updates, load_balancing;
+    Rolling: cluster, network, tls;
+});
 
 /// The Kubernetes cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -157,6 +164,15 @@ pub struct Cluster {
     pub certificate_renewal: Option<CertificateRenewal>,
 }
 
+classes!(Cluster {
+    Impossible: name;
+    Downtime: cni, other_cni, kube_proxy;
+    Rolling: kubernetes, runtime, failover, swap, max_pods, max_open_files, image_repository,
+        registry_mirrors, registries, kubeadm, api_server, controller_manager, scheduler, etcd, kubelet,
+        node_groups, audit, oidc, encryption, pod_security, kubelet_certificates;
+    AtOnce: skip_checks, backup, certificate_renewal;
+});
+
 /// The container runtime.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -167,6 +183,8 @@ pub struct Runtime {
     /// The image of the pause container; null for kubeadm's default.
     pub pause: Option<String>,
 }
+
+classes!(Runtime { Rolling: containerd, pause; });
 
 /// The network plugin: Calico.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -197,6 +215,12 @@ pub struct Cni {
     #[serde(default)]
     pub wireguard: bool,
 }
+
+classes!(Cni {
+    Rolling: calico, manifest;
+    Downtime: encap, autodetect, wireguard;
+    Impossible: block_size, block_size6;
+});
 
 /// The encapsulation of pod traffic between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -278,6 +302,9 @@ pub struct Network {
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(length(max = 2)))]
     pub vips: Vec<IpAddr>,
+    /// Further virtual addresses, which serve beside those of `vips` while the cluster moves to or from them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extra_vips: Vec<IpAddr>,
     /// The site's own balancer for the API, as HOST or HOST:PORT; absent for the virtual address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api_endpoint: Option<String>,
@@ -300,6 +327,14 @@ pub struct Network {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy: Option<Proxy>,
 }
+
+classes!(Network {
+    AtOnce: node_cidrs, bmc_cidrs;
+    Rolling: vips, extra_vips, domain, api_name, proxy;
+    Downtime: mtu;
+    Impossible: pod_cidr, pod_cidr6, service_cidr, service_cidr6, node_mask, node_mask6, api_endpoint,
+        api_port, dns_domain;
+});
 
 /// Failover settings of the load balancers, which share the virtual addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -339,6 +374,12 @@ pub struct LoadBalancing {
     pub listeners: Vec<Listener>,
 }
 
+classes!(LoadBalancing {
+    AtOnce: vrid, advert_ms, preempt, check, health_port, stats_socket, ca_file, listeners;
+    Downtime: interface;
+    Impossible: port;
+});
+
 /// A TCP port of the balancers that is forwarded to a node port of the workers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -364,6 +405,11 @@ pub struct Listener {
     pub allow: Vec<Cidr>,
 }
 
+classes!(Listener {
+    AtOnce: name, health_check_node_port, allow;
+    Downtime: port, node_port, proxy_protocol;
+});
+
 /// The haproxy health check that keepalived tracks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -385,6 +431,8 @@ pub struct Check {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub fall: u32,
 }
+
+classes!(Check { AtOnce: mode, interval_ms, rise, fall; });
 
 /// The way in which keepalived gets the result of the health check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -416,6 +464,8 @@ pub struct Defaults {
     pub commands: Option<String>,
 }
 
+classes!(Defaults { AtOnce: ssh, os, selinux, commands; });
+
 /// SSH login settings of a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -445,6 +495,8 @@ pub struct Ssh {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sudo_password: Option<String>,
 }
+
+classes!(Ssh { AtOnce: user, port, key, host, by_name, config, sudo, sudo_password; });
 
 /// A physical or virtual machine of the platform.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -481,6 +533,13 @@ pub struct Host {
     #[serde(default)]
     pub ssh: Ssh,
 }
+
+classes!(Host {
+    AtOnce: name, priority, bmc, os, ssh;
+    Rolling: labels, kubernetes;
+    Downtime: interface;
+    Impossible: roles, ip, ip6;
+} derived is_implicit_etcd_member);
 
 /// A function that a host has in the platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -524,6 +583,8 @@ pub struct Bmc {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_ciphers: bool,
 }
+
+classes!(Bmc { AtOnce: address, kind, user, password, fingerprint, ca_file, legacy_ciphers; });
 
 /// The protocol of a management controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -579,6 +640,12 @@ pub struct Endpoints {
     pub charts: Option<String>,
 }
 
+classes!(Endpoints {
+    AtOnce: zabbix, registries, airflow, nifi, gitlab, jenkins, sonarqube;
+    Rolling: elasticsearch, kibana, argocd, charts;
+    Downtime: kafka;
+});
+
 /// A Zabbix installation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -589,6 +656,8 @@ pub struct Zabbix {
     /// The URL of the Zabbix API; null if it is not used.
     pub api: Option<String>,
 }
+
+classes!(Zabbix { AtOnce: server, api; });
 
 impl Platform {
     /// Returns the hosts that have a role, in document order.
@@ -655,6 +724,16 @@ impl Platform {
     /// Returns the virtual address of an address family.
     pub fn vip(&self, family: Family) -> Option<IpAddr> {
         self.network.vips.iter().copied().find(|vip| Family::from_address(*vip) == family)
+    }
+
+    /// Returns the virtual addresses, and then the extra ones.
+    pub fn all_vips(&self) -> impl Iterator<Item = IpAddr> {
+        self.network.vips.iter().chain(&self.network.extra_vips).copied()
+    }
+
+    /// Returns the virtual address by which the nodes reach the API, unless the site has its own balancer.
+    pub fn api_vip(&self) -> Option<IpAddr> {
+        self.vip(if self.network.service_cidr.is_some() { Family::V4 } else { Family::V6 })
     }
 
     /// Returns the ports that Services can have as node ports.

@@ -6,6 +6,7 @@ use std::fmt;
 use host_records::HostEntry;
 use serde::{Serialize, Serializer};
 
+use crate::changes::classes;
 use crate::settings::{Component, Flags, is_default};
 use crate::{Host, Platform, Role, Selector, UnmatchedTerm};
 
@@ -27,6 +28,8 @@ pub struct NodeGroup {
     #[serde(default, skip_serializing_if = "is_default")]
     pub kubelet: Component,
 }
+
+classes!(NodeGroup { Rolling: select, kubelet; AtOnce: labels; Downtime: taints; });
 
 impl NodeGroup {
     pub(crate) fn unmatched_terms(&self, hosts: &[HostEntry]) -> Vec<UnmatchedTerm> {

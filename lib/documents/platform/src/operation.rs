@@ -7,6 +7,7 @@ use std::path::Path;
 use cidr::Cidr;
 use serde::{Serialize, Serializer};
 
+use crate::changes::classes;
 use crate::model::Platform;
 
 /// The sources of the nodes' packages.
@@ -21,6 +22,8 @@ pub struct Packages {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub docker: Option<PackageSource>,
 }
+
+classes!(Packages { AtOnce: kubernetes, docker; });
 
 /// A signed package repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -38,6 +41,8 @@ pub struct PackageSource {
     pub mirror: Option<String>,
 }
 
+classes!(PackageSource { AtOnce: key, fingerprints, mirror; });
+
 /// The HTTP proxy for packages, images and downloads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -49,6 +54,8 @@ pub struct Proxy {
     #[serde(default)]
     pub no_proxy: Vec<String>,
 }
+
+classes!(Proxy { Rolling: url, no_proxy; });
 
 /// Further input for kubeadm.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -63,6 +70,8 @@ pub struct Kubeadm {
     pub args: Vec<String>,
 }
 
+classes!(Kubeadm { Rolling: extra, args; });
+
 /// A network plugin other than Calico.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -73,25 +82,42 @@ pub struct OtherCni {
     /// The ports that it uses between nodes, such as 8472/udp.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
-    pub ports: Vec<CniPort>,
+    pub ports: Vec<PortRange>,
 }
 
-/// A port that a network plugin uses between nodes.
+classes!(OtherCni { Downtime: addon; AtOnce: ports; });
+
+/// A port or a range of ports, with its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CniPort {
-    /// The port's number.
-    pub number: u16,
+pub struct PortRange {
+    /// The lowest port.
+    pub first: u16,
+    /// The highest port.
+    pub last: u16,
     /// Whether the protocol is UDP instead of TCP.
     pub is_udp: bool,
 }
 
-impl fmt::Display for CniPort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.number, if self.is_udp { "udp" } else { "tcp" })
+impl PortRange {
+    /// Returns a single TCP port.
+    pub fn tcp(port: u16) -> Self {
+        Self { first: port, last: port, is_udp: false }
+    }
+
+    /// Whether it has all ports of the other.
+    pub fn contains(self, other: Self) -> bool {
+        self.is_udp == other.is_udp && self.first <= other.first && other.last <= self.last
     }
 }
 
-impl Serialize for CniPort {
+impl fmt::Display for PortRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let last = if self.last == self.first { String::new() } else { format!("-{}", self.last) };
+        write!(f, "{}{last}/{}", self.first, if self.is_udp { "udp" } else { "tcp" })
+    }
+}
+
+impl Serialize for PortRange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
@@ -131,6 +157,8 @@ pub struct Maintenance {
     pub check: Option<TurnCheck>,
 }
 
+classes!(Maintenance { AtOnce: max_unavailable, allow_downtime, drain, check; });
+
 /// The eviction of a node's pods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -152,6 +180,10 @@ pub struct Drain {
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = 86400)))]
     pub replacement_timeout_s: u32,
 }
+
+classes!(Drain {
+    AtOnce: timeout_s, force, delete_emptydir_data, pod_selector, grace_period_s, replacement_timeout_s;
+});
 
 impl Default for Drain {
     fn default() -> Self {
@@ -178,6 +210,8 @@ pub struct TurnCheck {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 86400)))]
     pub timeout_s: u32,
 }
+
+classes!(TurnCheck { AtOnce: command, timeout_s; });
 
 impl Platform {
     /// Joins the relative paths of logins, keys, Calico's manifest and kubeadm's documents to the document's
@@ -210,7 +244,7 @@ impl Platform {
         let candidates = [format!(".{}", network.dns_domain)]
             .into_iter()
             .chain(cidrs.map(ToString::to_string))
-            .chain(network.vips.iter().map(ToString::to_string))
+            .chain(self.all_vips().map(|vip| vip.to_string()))
             .chain(self.api_endpoint().map(|(host, _)| host.to_owned()))
             .chain(network.api_name.clone())
             .chain(network.domain.iter().map(|domain| format!(".{domain}")))

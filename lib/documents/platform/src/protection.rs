@@ -5,10 +5,8 @@ use std::net::SocketAddr;
 use cidr::Cidr;
 use serde::Serialize;
 
-use crate::{CniPort, Platform, Role, host_and_port};
-
-/// The port on which `MetalLB`'s speakers find each other.
-const MEMBERLIST_PORT: u16 = 7946;
+use crate::changes::classes;
+use crate::{Platform, PortRange, Role, host_and_port};
 
 /// A firewall on each host, which drops what the platform does not need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -20,19 +18,23 @@ pub struct Firewall {
     pub open: Vec<OpenPort>,
 }
 
+classes!(Firewall { AtOnce: open; });
+
 /// A port that the firewall lets through.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct OpenPort {
-    /// The port and its protocol, such as `9100/tcp`.
+    /// The port or range and its protocol, such as `9100/tcp` or `6800-7300/tcp`.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
-    pub port: CniPort,
+    pub port: PortRange,
     /// The networks that may connect; absent for all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
     pub allow: Vec<Cidr>,
 }
+
+classes!(OpenPort { AtOnce: port, allow; });
 
 /// The fixes of os-harden on each host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -44,6 +46,8 @@ pub struct Hardening {
     pub skip: Vec<String>,
 }
 
+classes!(Hardening { AtOnce: skip; });
+
 /// The certificate that the add-ons `traefik` and `kafka` present.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -54,6 +58,8 @@ pub struct Tls {
     /// The location of its private key in PEM: `env:NAME` or `file:PATH`.
     pub key: String,
 }
+
+classes!(Tls { Rolling: cert_file, key; });
 
 /// The use of serving certificates that the cluster's CA issues to the kubelets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -67,16 +73,49 @@ pub enum KubeletCertificates {
 }
 
 impl Platform {
-    /// Returns the firewall, with the ports that the catalog's add-ons use on the hosts' own addresses.
-    pub fn resolved_firewall(&self) -> Option<Firewall> {
-        let mut firewall = self.firewall.clone()?;
-        if self.built_in_addon("metallb").is_some() {
-            firewall.open.extend([false, true].map(|is_udp| OpenPort {
-                port: CniPort { number: MEMBERLIST_PORT, is_udp },
-                allow: self.network.node_cidrs.clone(),
-            }));
-        }
-        Some(firewall)
+    /// Returns the entries of `firewall.open`.
+    pub fn open_ports(&self) -> &[OpenPort] {
+        self.firewall.as_ref().map_or(&[], |firewall| &firewall.open)
+    }
+
+    /// Returns the networks to which `firewall.open` limits a port that it names alone; `None` if it does not.
+    pub fn port_limit(&self, port: PortRange) -> Option<Vec<Cidr>> {
+        let covering = || self.open_ports().iter().filter(move |open| open.port.contains(port));
+        let is_limited =
+            covering().any(|open| open.port == port) && covering().all(|open| !open.allow.is_empty());
+        is_limited.then(|| covering().flat_map(|open| open.allow.clone()).collect())
+    }
+
+    /// Returns the index of each entry of `firewall.open` that lacks its apparent effect, and the reason.
+    pub fn ineffective_open_ports(&self) -> Vec<(usize, String)> {
+        let entries = self.open_ports();
+        let ssh: Vec<_> = self.hosts.iter().map(|host| PortRange::tcp(host.ssh.port)).collect();
+        let listeners = self.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
+        let published =
+            listeners.map(|listener| listener.port).chain([self.balanced_port()]).map(PortRange::tcp);
+        let public: Vec<_> = ssh.iter().copied().chain(published).collect();
+        let reason = |index: usize, open: &OpenPort| {
+            let covers = |other: &OpenPort| {
+                let has_all_sources =
+                    !open.allow.is_empty() && open.allow.iter().all(|cidr| other.allow.contains(cidr));
+                other.port.contains(open.port)
+                    && (other.allow.is_empty() || has_all_sources && other.port == open.port)
+            };
+            let mut others = entries.iter().enumerate().filter(|(n, other)| *n < index || *other != open);
+            if let Some((n, _)) = others.find(|(_, other)| covers(other)) {
+                return Some(format!("{} has no effect beside firewall.open[{n}]", open.port));
+            }
+            if open.allow.is_empty() {
+                return ssh
+                    .iter()
+                    .all(|port| *port == open.port)
+                    .then(|| format!("{} is open to all anyway", open.port));
+            }
+            let unlimited =
+                public.iter().find(|port| open.port.contains(**port) && self.port_limit(**port).is_none())?;
+            Some(format!("{unlimited} stays open to all, since a range does not limit it"))
+        };
+        entries.iter().enumerate().filter_map(|(index, open)| Some((index, reason(index, open)?))).collect()
     }
 
     /// Returns the path of the audit log on each control plane, if a shipper reads it.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::changes::classes;
+
 pub(crate) const LOGIN_NAMES: [&str; 14] = [
     "airflow",
     "argocd",
@@ -43,6 +45,8 @@ pub struct Login {
     pub ca_file: Option<String>,
 }
 
+classes!(Login { AtOnce: user, password, token, ca_file; });
+
 impl Login {
     /// Returns the location of the token or password.
     pub fn secret(&self) -> Option<&str> {
@@ -77,6 +81,8 @@ pub struct Monitoring {
     pub notify: Option<Notify>,
 }
 
+classes!(Monitoring { AtOnce: psk, templates, bmc_poller, limits, urls, ca_file, notify; });
+
 /// The ways in which Zabbix reports the start and the end of a problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -89,6 +95,8 @@ pub struct Notify {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub webhook: Option<String>,
 }
+
+classes!(Notify { AtOnce: mail, webhook; });
 
 /// Mail from the Zabbix server, which logs in with `logins.mail` if that is given.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -105,6 +113,8 @@ pub struct Mail {
     /// The recipients' addresses.
     pub to: Vec<String>,
 }
+
+classes!(Mail { AtOnce: server, security, from, to; });
 
 /// Log shippers on the hosts, and their data streams and dashboards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -139,6 +149,11 @@ pub struct Logging {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dashboards: Option<String>,
 }
+
+classes!(Logging {
+    AtOnce: kind, replicas, shipper, image, max_spool_bytes, exclude_annotated, audit, dashboards;
+    DeletesData: keep;
+});
 
 /// A manifest, a Helm chart, or an add-on that Bareplane knows by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -185,6 +200,13 @@ pub struct Addon {
     pub is_built_in: bool,
 }
 
+classes!(Addon {
+    AtOnce: name, privileged, timeout_s;
+    Rolling: manifest, chart, repo, version, sha256, values, secret_values;
+    DeletesData: remove;
+    Impossible: namespace;
+} derived is_built_in);
+
 /// A job in the cluster that commits new image tags to the charts repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -201,6 +223,8 @@ pub struct ImageUpdates {
     /// The images to watch.
     pub images: Vec<WatchedImage>,
 }
+
+classes!(ImageUpdates { AtOnce: image, branch, schedule, images; });
 
 /// An image whose tag is kept up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -249,12 +273,21 @@ pub struct WatchedImage {
     pub public_key: Option<String>,
 }
 
+classes!(WatchedImage {
+    AtOnce: name, file, chart, strategy, constraint, allow, ignore, extract, prereleases, any_series, min_age,
+        require_platform, max_inspect, public_key;
+});
+
 impl crate::Platform {
-    /// Returns the document without its add-ons, whose values may hold passwords. Their ports stay in
-    /// `load_balancing` and `firewall`.
+    /// Returns the document without its add-ons, whose values may hold passwords. Their listeners stay, and so do the
+    /// addresses of `metallb`, which the firewalls need.
     #[must_use]
     pub fn without_addons(&self) -> Self {
-        let mut platform = Self { addons: Vec::new(), firewall: self.resolved_firewall(), ..self.clone() };
+        let metallb = self.built_in_addon("metallb").map(|addon| {
+            let values = [("addresses".to_owned(), addon.value("addresses"))].into_iter().collect();
+            Addon { values, secret_values: serde_json::Map::new(), ..addon.clone() }
+        });
+        let mut platform = Self { addons: metallb.into_iter().collect(), ..self.clone() };
         if let Some(plugin) = &mut platform.cluster.other_cni {
             plugin.addon = None;
         }

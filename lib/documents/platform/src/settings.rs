@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::changes::classes;
+
 /// Command-line flags of a component, by name without the leading dashes.
 pub type Flags = BTreeMap<String, String>;
 
@@ -23,6 +25,8 @@ pub struct ApiServer {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
 }
+
+classes!(ApiServer { Rolling: extra_names, flags, files; });
 
 impl ApiServer {
     /// The directory of [`Self::files`], on each control plane and in the API server's pod.
@@ -65,6 +69,8 @@ pub struct Component {
     pub flags: Flags,
 }
 
+classes!(Component { Rolling: flags; });
+
 /// Audit logging of the API servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -92,6 +98,8 @@ pub struct Audit {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100_000)))]
     pub max_size_mb: u32,
 }
+
+classes!(Audit { Rolling: level, policy, log_path, max_age_days, max_backups, max_size_mb; });
 
 /// The amount of detail that the built-in audit policy records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -134,6 +142,11 @@ pub struct Oidc {
     pub signing_algorithms: Vec<String>,
 }
 
+classes!(Oidc {
+    Rolling: issuer_url, client_id, ca, username_claim, username_prefix, groups_claim, groups_prefix,
+        required_claims, signing_algorithms;
+});
+
 /// Encryption of Secrets in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -147,6 +160,8 @@ pub struct Encryption {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 1_000_000_000)))]
     pub key_generation: u32,
 }
+
+classes!(Encryption { Rolling: provider, key_generation; });
 
 /// An encryption provider of the API server that uses a local key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -182,6 +197,8 @@ pub struct Backup {
     pub offsite: Option<Offsite>,
 }
 
+classes!(Backup { AtOnce: dir, schedule, offsite; DeletesData: keep; });
+
 /// The store of encrypted backups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -203,6 +220,8 @@ pub struct Offsite {
     pub keep: u32,
 }
 
+classes!(Offsite { AtOnce: url, endpoint, region, recipients_file; DeletesData: keep; });
+
 /// The timer with which each node renews its own certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -215,6 +234,8 @@ pub struct CertificateRenewal {
     #[serde(default = "crate::defaults::renewal_schedule")]
     pub schedule: String,
 }
+
+classes!(CertificateRenewal { AtOnce: within, schedule; });
 
 impl EncryptionProvider {
     /// All providers.

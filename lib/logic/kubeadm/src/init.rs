@@ -288,7 +288,7 @@ pub fn control_plane_endpoint(platform: &Platform, options: &InitOptions) -> Res
 /// Returns the subject alternative names of the API server's certificate: every name and address by which an
 /// operator may connect.
 fn api_server_sans(platform: &Platform, options: &InitOptions) -> Vec<String> {
-    let vips = platform.network.vips.iter().map(ToString::to_string);
+    let vips = platform.all_vips().map(|vip| vip.to_string());
     // Include the fully qualified names, which hosts-render writes to /etc/hosts.
     let control_planes = platform.control_planes().flat_map(|host| platform.hosts_lines(host));
     let control_planes =

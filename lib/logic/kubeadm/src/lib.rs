@@ -52,7 +52,7 @@ pub use init::{EtcdTlsFiles, InitOptions, control_plane_endpoint, render_init_co
 pub use inspect::InstalledComponent;
 pub use invocation::{Invocation, RunError, take_skipped_phases};
 pub use join::{JoinOptions, render_join_config};
-pub use node_root::{ADMIN_CONF, KUBELET_CONF, NodeRoot, Operation, Stage};
+pub use node_root::{ADMIN_CONF, KUBECONFIGS, KUBELET_CONF, NodeRoot, Operation, Stage};
 pub use offline_config::OfflineConfig;
 pub use preflight::{NodeChecker, wait_for_endpoint};
 pub use secret::{CertificateKey, Token, token_secret_manifest};

@@ -16,6 +16,14 @@ const MARKER_DIR: &str = "var/lib/bareplane/kubeadm";
 pub(crate) const MANIFESTS_DIR: &str = "/etc/kubernetes/manifests";
 /// The kubelet's kubeconfig.
 pub const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
+/// All kubeconfigs that kubeadm writes.
+pub const KUBECONFIGS: [&str; 5] = [
+    ADMIN_CONF,
+    "/etc/kubernetes/super-admin.conf",
+    "/etc/kubernetes/controller-manager.conf",
+    "/etc/kubernetes/scheduler.conf",
+    KUBELET_CONF,
+];
 /// The administrator's kubeconfig on a control plane.
 pub const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 /// Maximum size of a file that is read. It is far above any file of kubeadm, and dpkg's database.

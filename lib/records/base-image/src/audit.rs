@@ -22,6 +22,11 @@ pub struct AuditFinding {
     pub remedy: Option<Remedy>,
 }
 
+impl AuditFinding {
+    /// The words in `why` for a module or a service on which the host depends.
+    pub const IN_USE: &str = "it is in use";
+}
+
 /// A desired state that fixes a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

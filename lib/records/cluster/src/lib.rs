@@ -4,6 +4,8 @@
 //! [`NetworkSize`] and [`SshResult`]. Their serialized form is a public format, and their doc comments are
 //! the descriptions in the JSON Schemas.
 
+mod access;
+mod applied;
 mod calico;
 mod certificate;
 mod credentials;
@@ -12,8 +14,11 @@ mod etcd;
 mod identity;
 mod network;
 mod roll;
+pub mod rotation;
 mod ssh;
 
+pub use access::Access;
+pub use applied::{AppliedChange, AppliedDocument, ChangeSummary};
 pub use calico::{CalicoSetting, CalicoState};
 pub use certificate::Certificate;
 pub use credentials::Credentials;

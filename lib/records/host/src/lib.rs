@@ -3,10 +3,14 @@
 //! The serialized form of [`HostEntry`] is a public format, and its doc comments are the descriptions in the
 //! JSON Schemas.
 
+mod change_class;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
+
+pub use change_class::ChangeClass;
 
 /// One host of the platform document, with every default filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 mod accounts;
 mod authentication;
 mod files;
+mod in_use;
 mod kernel;
 mod mounts;
 mod packages;
@@ -109,6 +110,22 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
     if let Some(reason) = access_error {
         outcomes.retain(|outcome| matches!(outcome.status, Status::Fail | Status::Warn));
         outcomes.push(Outcome::unknown(reason));
+    }
+    let dependency = in_use::dependency(&rule.check, facts);
+    for (outcome, reason) in outcomes.iter_mut().zip(dependency.iter().cycle()) {
+        if outcome.status == Status::Fail {
+            (outcome.remedy, outcome.note) =
+                (None, Some(format!("{}, so it is left alone: {reason}", AuditFinding::IN_USE)));
+        } else if let (Status::Pass, Check::Module { name, .. }) = (outcome.status, &rule.check)
+            && kernel::is_blocked(name, facts)
+        {
+            // It is still loaded, so nothing fails before the next boot.
+            let note = format!(
+                "{}, but disabled: {reason}; allow it in /etc/modprobe.d before the next boot",
+                AuditFinding::IN_USE
+            );
+            (outcome.status, outcome.note) = (Status::Warn, Some(note));
+        }
     }
     let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
     // A record cannot carry a file name that is not UTF-8.

@@ -50,6 +50,9 @@
 //! Rules that cannot be checked are `unknown`, which never passes: for example, with Dropbear, with runit, or if
 //! they need a directory that you cannot read. Rules for software that is not installed are `not_applicable`.
 //!
+//! A module or a service that the host uses still fails its rule, but the finding says why it is in use, and has no
+//! fix for os-harden: the driver of a mount or of fstab, automounts, NFS exports, Samba's shares, the local resolver.
+//!
 //! A value that is stricter than the rule passes: a umask with more bits, a mode with fewer, a subset of the
 //! algorithms, a stricter `PermitRootLogin`.
 //!

@@ -60,5 +60,7 @@ fn for_hosts(platform: &Platform) -> Platform {
     let traefik = platform.built_in_addon("traefik").filter(|_| platform.cluster.failover == Failover::Fast);
     let without_values =
         |addon: &Addon| Addon { values: Map::new(), secret_values: Map::new(), ..addon.clone() };
-    Platform { addons: traefik.map(without_values).into_iter().collect(), ..platform.without_addons() }
+    let mut shared = platform.without_addons();
+    shared.addons.extend(traefik.map(without_values));
+    shared
 }

@@ -33,6 +33,10 @@ impl Machine {
         is_label && !["", "kubernetes", name].contains(&self.cluster.as_str())
     }
 
+    pub(crate) fn has_address(&self, address: IpAddr) -> bool {
+        self.addresses.contains(&address)
+    }
+
     fn short_name(&self) -> String {
         self.hostname.split('.').next().unwrap_or_default().to_lowercase()
     }

@@ -133,10 +133,13 @@ impl State {
 
 /// Returns the name by which another operator can find this run.
 fn holder_name(flow: &str) -> String {
+    format!("{flow} by {}, pid {}, since {}", operator(), std::process::id(), cli::rfc3339(SystemTime::now()))
+}
+
+/// Returns `USER@HOST`.
+pub(crate) fn operator() -> String {
     let user = nix::unistd::User::from_uid(nix::unistd::getuid()).ok().flatten().map(|user| user.name);
-    let host = nix::unistd::gethostname().unwrap_or_default();
-    let (pid, time) = (std::process::id(), cli::rfc3339(SystemTime::now()));
-    format!("{flow} by {}@{}, pid {pid}, since {time}", user.unwrap_or_default(), host.display())
+    format!("{}@{}", user.unwrap_or_default(), nix::unistd::gethostname().unwrap_or_default().display())
 }
 
 /// The way to start `lock.sh` on one host.

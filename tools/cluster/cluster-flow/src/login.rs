@@ -32,6 +32,9 @@ pub(crate) struct HostState {
     /// The virtual addresses that the host holds.
     #[serde(default)]
     pub(crate) vips: Vec<IpAddr>,
+    /// The API's `HOST:PORT` in the node's kubeconfig; empty without one.
+    #[serde(default)]
+    pub(crate) endpoint: String,
     pub(crate) machine: Option<Machine>,
 }
 
@@ -43,10 +46,17 @@ impl HostState {
     }
 }
 
+impl Host {
+    /// Whether this host has something that this optional part has installed.
+    pub(crate) fn has_remains_of(&self, part: &str) -> bool {
+        self.state.as_ref().is_some_and(|state| state.sections.split(' ').any(|name| name == part))
+    }
+}
+
 impl Run {
     /// Returns the hosts with their states, their results, and ssh-fan's output.
     fn read_states(&mut self, hosts: &Hosts) -> Outcome<(Hosts, BTreeMap<String, HostResult>, Reply)> {
-        let vips = self.platform().network.vips.iter().map(IpAddr::to_string);
+        let vips = self.platform().all_vips().map(|vip| vip.to_string());
         let command =
             Remote::host_script("state").arg("plan").args(vips).timeout("2m").fan_options(&["--retry", "1"]);
         let reply = self.fan_out(hosts, &command)?;
@@ -177,8 +187,7 @@ impl Run {
 
     /// Whether a host has something that this optional part has installed.
     pub(crate) fn has_remains_of(&self, part: &str) -> bool {
-        let mut states = self.inventory.iter().filter_map(|host| host.state.as_ref());
-        states.any(|state| state.sections.split(' ').any(|name| name == part))
+        self.inventory.iter().any(|host| host.has_remains_of(part))
     }
 
     fn login_finding(&self, host: &Host, result: &HostResult) -> HostFinding {

@@ -35,6 +35,42 @@ pub(crate) trait Part<F> {
     fn apply(&self, run: &mut Run, flow: &mut F, hosts: &Hosts, checked: Self::Checked) -> Outcome;
 }
 
+/// A part of an apply that has no preflight of its own. All its hosts finish it before the next begins.
+pub(crate) struct Phase<F> {
+    pub(crate) name: &'static str,
+    /// Returns its hosts among the selected ones.
+    pub(crate) hosts: fn(&Hosts) -> Hosts,
+    pub(crate) work: fn(&mut Run, &F, &Hosts) -> Outcome,
+}
+
+impl<F> Part<F> for Phase<F> {
+    type Checked = ();
+
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn is_needed(&self, run: &Run) -> bool {
+        !run.is_plan()
+    }
+
+    fn hosts(&self, run: &Run, _: &F) -> Hosts {
+        (self.hosts)(&run.selected())
+    }
+
+    fn preflight(&self, _: &mut Run, _: &mut F, _: &Hosts) -> Outcome {
+        Ok(())
+    }
+
+    fn plan(&self, _: &mut Run, _: &mut F, _: &Hosts, (): ()) -> Outcome {
+        Ok(())
+    }
+
+    fn apply(&self, run: &mut Run, flow: &mut F, hosts: &Hosts, (): ()) -> Outcome {
+        (self.work)(run, flow, hosts)
+    }
+}
+
 /// The commands that a part runs.
 #[derive(Default)]
 pub(crate) struct Commands {
@@ -127,15 +163,27 @@ impl Run {
 
     /// Runs the preflights of all parts. Unless a finding forbids it, then plans or applies the parts in order.
     pub(crate) fn run_parts<F>(&mut self, flow: &mut F, parts: &Parts<F>) -> Outcome {
+        self.run_parts_and(flow, parts, |_, _, _| Ok(()))
+    }
+
+    /// As [`Self::run_parts`], and calls `after_part` with the name of each part that has finished.
+    pub(crate) fn run_parts_and<F>(
+        &mut self,
+        flow: &mut F,
+        parts: &Parts<F>,
+        after_part: fn(&mut Self, &mut F, &str) -> Outcome,
+    ) -> Outcome {
         let mut ready_parts = Vec::new();
         for part in parts {
             if part.takes_part(self) {
-                ready_parts.push(part.prepare(self, flow)?);
+                ready_parts.push((part.title(), part.prepare(self, flow)?));
             }
         }
         self.finish_preflight()?;
         self.is_applying = !self.is_plan();
         self.report.set_remaining_steps(self.count_steps(parts));
-        ready_parts.into_iter().try_for_each(|part| part(self, flow))
+        ready_parts
+            .into_iter()
+            .try_for_each(|(name, part)| part(self, flow).and_then(|()| after_part(self, flow, name)))
     }
 }

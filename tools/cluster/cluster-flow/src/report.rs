@@ -24,8 +24,8 @@ pub(crate) struct Report {
     step_count: usize,
     /// The output of an attempt that may be repeated, which is not printed yet.
     pub(crate) held: Option<Lines>,
-    /// Whether a change or a step has been printed.
-    pub(crate) has_changes: bool,
+    /// The number of changes and steps that have been printed.
+    pub(crate) change_count: usize,
     pub(crate) closing_line: Option<String>,
 }
 
@@ -41,7 +41,7 @@ impl Report {
             step_number: 0,
             step_count: 0,
             held: None,
-            has_changes: false,
+            change_count: 0,
             closing_line: None,
         }
     }
@@ -53,8 +53,7 @@ impl Report {
     /// Prints a record or a message. Messages that go to the same place as the text are rendered too, which keeps the
     /// order.
     pub(crate) fn line(&mut self, stream: Stream, line: &str) {
-        self.has_changes =
-            self.has_changes || matches!(Outline::parse(line).record.as_str(), "change" | "step");
+        self.change_count += usize::from(matches!(Outline::parse(line).record.as_str(), "change" | "step"));
         if let Some(held) = &mut self.held {
             held.push((stream, line.to_owned()));
         } else if self.is_text() && (stream == Stream::Stdout || self.terminal.is_shared) {

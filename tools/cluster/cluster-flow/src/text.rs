@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use cluster_records::RollHost;
+use cluster_records::{ChangeSummary, RollHost};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -235,6 +235,10 @@ impl Renderer {
                 let turn: RollHost = serde_json::from_str(line)?;
                 self.turns += 1;
                 format!("turn {}: {}: {}", turn.batch, turn.host, turn.steps.join(", "))
+            }
+            "change-summary" => {
+                let summary: ChangeSummary = serde_json::from_str(line)?;
+                format!("{}: {}", summary.class, summary.keys.join(", "))
             }
             "ssh-result" => {
                 let result: HostResult = serde_json::from_str(line)?;

@@ -108,7 +108,7 @@ impl Run {
 
     /// Returns whether the traffic passes. The early check counts only if the run has changed nothing.
     pub(crate) fn check_traffic(&mut self) -> Outcome<bool> {
-        if self.report.has_changes {
+        if self.report.change_count > 0 {
             self.discard_early_traffic_check()?;
         }
         let call = self.early_traffic_check.take().map_or_else(|| self.start_traffic_check(), Ok)?;

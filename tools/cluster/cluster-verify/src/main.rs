@@ -60,7 +60,8 @@
 //! - workloads: only with `--checks`; the scheduler and the controller manager have a
 //!   leader. Reports pods that crash or are not ready, under their workload's name; jobs
 //!   that failed or have run for twelve hours; volumes, claims, autoscalers, disruption
-//!   budgets, quotas and aggregated APIs in trouble
+//!   budgets, quotas and aggregated APIs in trouble. Notes the claims without the annotation
+//!   `bareplane/backup`
 //! - kubelets: only with `--checks`; each answers the API server. A volume warns from 85 %
 //!   of its space or inodes, and fails from 97 %
 //!

@@ -44,6 +44,7 @@ impl Lister<'_> {
 pub(crate) fn check(client: &Client, deadline: Instant) -> Vec<Finding> {
     let (mut api, now) = (Lister { client, deadline, failures: Vec::new() }, SystemTime::now());
     let (pods, jobs) = (api.list("/api/v1/pods"), api.list("/apis/batch/v1/jobs"));
+    let claims = api.list("/api/v1/persistentvolumeclaims");
     let claims_in_use = pods::claims_in_use(&pods);
     [
         api.judge("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases", |lease| {
@@ -52,7 +53,8 @@ pub(crate) fn check(client: &Client, deadline: Instant) -> Vec<Finding> {
         pods::check(&pods, &jobs, &api.list("/api/v1/nodes")),
         objects::check_jobs(&jobs, &api.list("/apis/batch/v1/cronjobs"), now),
         api.judge("/api/v1/persistentvolumes", objects::check_volume),
-        api.judge("/api/v1/persistentvolumeclaims", |claim| objects::check_claim(claim, &claims_in_use)),
+        claims.iter().filter_map(|claim| objects::check_claim(claim, &claims_in_use)).collect(),
+        objects::note_claims_without_backup(&claims).into_iter().collect(),
         api.judge("/api/v1/resourcequotas", objects::check_quota),
         api.judge("/apis/autoscaling/v2/horizontalpodautoscalers", objects::check_autoscaler),
         api.judge("/apis/policy/v1/poddisruptionbudgets", objects::check_budget),

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use backup_archive::{Metadata, NodeFile};
 use cli::{Context, Error};
+use cluster_records::AppliedDocument;
 use kubeadm::NodeRoot;
 
 use crate::connect::ConnectArgs;
@@ -57,7 +58,14 @@ impl BackupArgs {
             host: cli::host_name(None)?,
             ..metadata
         };
-        let files = kubeadm::backup::read_files(&node, &metadata).context(READING_NODE)?;
+        let mut files = kubeadm::backup::read_files(&node, &metadata).context(READING_NODE)?;
+        if let Some(text) = node.read_text(AppliedDocument::PATH).context(READING_NODE)? {
+            files.push(NodeFile {
+                path: AppliedDocument::PATH.into(),
+                mode: 0o600,
+                content: text.into_bytes(),
+            });
+        }
         Ok(ControlPlane { node, metadata, files })
     }
 
@@ -87,7 +95,8 @@ impl ControlPlane {
     /// Fails if a file has changed since it was read: the snapshot may need a key that the archive lacks.
     pub(crate) fn ensure_unchanged(&self, target: &Path) -> cli::Result<()> {
         let metadata = kubeadm::backup::metadata(&self.node).context(READING_NODE)?;
-        if kubeadm::backup::read_files(&self.node, &metadata).context(READING_NODE)? == self.files {
+        let keys = self.files.iter().filter(|file| file.path != AppliedDocument::PATH);
+        if kubeadm::backup::read_files(&self.node, &metadata).context(READING_NODE)?.iter().eq(keys) {
             return Ok(());
         }
         Err(Error::unavailable(format!("writing {}", target.display()), "keys changed during the snapshot"))

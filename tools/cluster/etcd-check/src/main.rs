@@ -44,6 +44,14 @@
 //! $ etcd-check prune apply old --keep 2
 //! ```
 //!
+//! `applied` prints the document that cluster-up(1) has applied last, with who applied it and how far the run got.
+//! It reads a backup, or else the control plane on which it runs:
+//!
+//! ```sh
+//! $ ssh root@cp1 etcd-check applied | jq -j .document >platform.yaml
+//! $ etcd-check applied backup.tar | jq -j '.lock // ""' >platform.lock
+//! ```
+//!
 //! # Checks
 //!
 //! - quorum: a majority of the voting members answers and agrees; members that
@@ -70,7 +78,8 @@
 //! - `backup.json`: the format's version, the time, and the cluster's name and CAs
 //! - `etcd.db`: the snapshot
 //! - `files/PATH`: the certificates directory with the CAs' private keys, and each
-//!   file that a flag of the API server names, such as `--encryption-provider-config`
+//!   file that a flag of the API server names, such as `--encryption-provider-config`;
+//!   also the applied document
 //!
 //! With an archive, anyone can administer the cluster. The keys of a KMS provider are
 //! not in it.
@@ -78,7 +87,7 @@
 //! # Exit status
 //!
 //! 0 healthy, saved, valid, or nothing to delete; 1 findings other than warnings,
-//! backups to delete (`prune plan`), an invalid backup, no valid backup to keep, or
+//! backups to delete (`prune plan`), an invalid backup, no valid backup to keep, no applied document, or
 //! `save` or `backup` refused because the data may be wrong (no quorum, no leader, a CORRUPT
 //! alarm, several clusters) or `--out` is another cluster's backup (`--force` overrides); 2 invalid arguments, certificates
 //! or document; 3 no member answers, the disk is full, or the time limit is
@@ -92,8 +101,8 @@
 //! Metrics are read over HTTP from each client URL and from `--metrics-url`.
 //!
 //! `prune` goes by modification time. Invalid backups do not count, and are deleted
-//! once there are enough newer valid ones. The backup with the latest revision and the
-//! newest valid archive are always kept. There is no undo.
+//! once there are enough newer valid ones. The backup with the latest revision, the
+//! newest valid archive and the newest valid `before-upgrade-*` are always kept, and the last does not count. There is no undo.
 //!
 //! `prune` deletes only backups of the cluster that the newest valid one is from, and no
 //! other databases. Archives are told apart by the cluster's name and CAs. Plain snapshots
@@ -116,6 +125,7 @@
 // `connect` turns the options into a `Connector`, with which `survey` queries all members. `record` prints
 // the resulting `Survey`, and `checks` evaluates it. `save` streams a snapshot into a `StagedFile`, for
 // `backup` with the files of `control_plane`. `verify` and `prune` work on backup files only.
+mod applied;
 mod checks;
 mod cluster;
 mod connect;
@@ -189,6 +199,12 @@ enum Command {
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
+    /// Print the platform document and lock file that were applied last
+    Applied {
+        /// A backup [default: this control plane]
+        #[arg(value_name = "FILE")]
+        backup: Option<PathBuf>,
+    },
     /// Delete old backups
     Prune {
         #[command(subcommand)]
@@ -251,6 +267,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
                 _ => Ok(answer),
             }
         }
+        Command::Applied { backup } => applied::print(backup.as_deref(), out),
         Command::Verify { files } => {
             let mut all_valid = true;
             for file in files {

@@ -14,6 +14,9 @@ use records::{Action, Change};
 use crate::cluster::BackupOrigin;
 use crate::verify;
 
+/// The newest backup with this label is the way back from the last upgrade.
+const WAY_BACK_PREFIX: &str = "before-upgrade-";
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
     /// Number of valid backups to keep; at least one.
@@ -72,7 +75,7 @@ fn report_outcome(plan: &PrunePlan, nothing_to_do: bool, out: &mut cli::Out) -> 
 
 fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::Result<PrunePlan> {
     let candidates = list_backups(directory)?;
-    let (mut cluster, mut has_archive) = (BackupOrigin::default(), false);
+    let (mut cluster, mut has_archive, mut has_way_back) = (BackupOrigin::default(), false, false);
     let (mut valid_count, mut kept_revision, mut foreign_count) = (0, None, 0);
     let mut expired_backups = Vec::new();
     for file in candidates {
@@ -85,6 +88,12 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
         let age = now.duration_since(file.modified_at).unwrap_or_default();
         let is_newest_archive = backup.ok && backup.files.is_some() && !has_archive;
         has_archive |= is_newest_archive;
+        let name = file.path.file_name().unwrap_or_default().to_string_lossy();
+        if backup.ok && name.starts_with(WAY_BACK_PREFIX) && !std::mem::replace(&mut has_way_back, true) {
+            kept_revision = kept_revision.max(revision);
+            cluster.complete_from(file.origin);
+            continue;
+        }
         let is_old = retention.max_age.is_none_or(|max_age| age > max_age);
         if valid_count >= retention.valid_count && is_old && !is_newest_archive {
             expired_backups.push((BackupFile { sha256: backup.sha256, ..file }, revision));
@@ -116,7 +125,7 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
     }
     Ok(PrunePlan {
         to_delete: expired_backups.into_iter().rev().map(|(file, _)| file).collect(),
-        has_valid_backup: valid_count > 0,
+        has_valid_backup: valid_count > 0 || has_way_back,
     })
 }
 

@@ -22,7 +22,7 @@ pub(crate) const STALLED_FIX: &str =
     "bring back or remove the nodes that are not Ready; the rollout then continues";
 /// The annotation of a pod template that restarts its pods, and identifies the new ones.
 const REVISION_ANNOTATION: &str = "bareplane/settings";
-const PROXY_CONFIG_MAP: &str = "/api/v1/namespaces/kube-system/configmaps/kube-proxy";
+pub(crate) const PROXY_CONFIG_MAP: &str = "/api/v1/namespaces/kube-system/configmaps/kube-proxy";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for which all pods must stay ready. kube-proxy has no probe, so it is Ready until it exits.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
@@ -110,7 +110,7 @@ struct ContainerStatus {
     state: kubernetes::ContainerState,
 }
 
-fn get<T: DeserializeOwned>(client: &Client, path: &str) -> cli::Result<Option<T>> {
+pub(crate) fn get<T: DeserializeOwned>(client: &Client, path: &str) -> cli::Result<Option<T>> {
     match client.get(path, Instant::now() + REQUEST_TIMEOUT) {
         Err(error) if error.is_not_found() => Ok(None),
         result => result.map(Some).context(format!("reading {path}")),
@@ -125,6 +125,7 @@ impl AddonChange {
         rendered: &[Value],
         image_differences: &[&Difference],
         is_config_due: bool,
+        moved_kubeconfig: Option<&(String, String)>,
     ) -> cli::Result<Option<Self>> {
         let Some(workload) = get::<Workload>(client, &addon.path())? else { return Ok(None) };
         let template = &workload.spec.template;
@@ -145,6 +146,12 @@ impl AddonChange {
             undo.push(patch(current));
         }
         let has_new_config = !patches.is_empty();
+        if let Some((before, after)) = moved_kubeconfig {
+            let patch =
+                |text: &str| (PROXY_CONFIG_MAP.to_owned(), json!({"data": {"kubeconfig.conf": text}}));
+            patches.push(patch(after));
+            undo.push(patch(before));
+        }
         let mut containers = template.spec.containers.clone();
         let rendered_image = rendered
             .iter()
@@ -156,7 +163,7 @@ impl AddonChange {
             container["image"] =
                 new_image(container["image"].as_str().unwrap_or_default(), rendered_image, takes_tag).into();
         }
-        if !has_new_config && containers == template.spec.containers {
+        if patches.is_empty() && containers == template.spec.containers {
             return Ok(None);
         }
         let revision = files::sha256_hex(

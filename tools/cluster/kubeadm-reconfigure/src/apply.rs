@@ -47,6 +47,9 @@ pub(crate) fn apply_plan(
             return Ok(false);
         }
     }
+    if plan.has_new_endpoint {
+        node.restart_agents();
+    }
     let options = plan.has_new_patches.then_some(Source::Options);
     let (path, baseline) = plan::updated_baseline(node, &node.root, &plan.desired, options.as_slice())?;
     if node.root.read_text(&path).context("reading the recorded settings")?.as_ref() != Some(&baseline) {

@@ -7,9 +7,10 @@ use kubeadm::{Addon, DesiredSettings, Difference, NodeChecker, Source};
 use kubeadm_options::{CLUSTER_SCOPE, local_client};
 use kubernetes::Client;
 use records::{Action, Change, Finding, Status};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::addons::{self, AddonChange, Rollout};
+use crate::endpoint;
 use crate::journal::Journal;
 use crate::plan::{self, Differences, NodePlan};
 use crate::render::Renderer;
@@ -25,6 +26,8 @@ pub(crate) struct ClusterPlan {
     is_readable: bool,
     needs_upload: bool,
     addons: Vec<AddonChange>,
+    /// The new kubeconfig of cluster-info, from which joining nodes take the endpoint.
+    cluster_info: Option<String>,
     pub(crate) changes: Vec<Change>,
     /// The findings after the change. A critical one forbids it.
     pub(crate) findings: Vec<Finding>,
@@ -61,6 +64,7 @@ impl ClusterPlan {
             return Ok(plan);
         }
         let client = local_client(&node.root)?;
+        let proxy_kubeconfig = plan.add_endpoint(node, &client)?;
         let due =
             |source: Source| differences[&source].iter().filter(|difference| plan::is_due(node, difference));
         let mut resolved: Vec<(Source, &Difference)> = Vec::new();
@@ -69,12 +73,14 @@ impl ClusterPlan {
             let image: Vec<_> =
                 due(Source::UploadedConfig).filter(|difference| addon.owns(&difference.name)).collect();
             let config: Vec<_> = due(Source::KubeProxy).filter(|_| addon == Addon::KubeProxy).collect();
-            if image.is_empty() && config.is_empty() {
+            let moved = proxy_kubeconfig.as_ref().filter(|_| addon == Addon::KubeProxy);
+            if image.is_empty() && config.is_empty() && moved.is_none() {
                 addons::check_rollout(&client, addon, &mut checker)?;
                 continue;
             }
             let objects = Renderer::new(node, &node.root, &node_plan.desired)?.addon(addon.name())?;
-            let Some(change) = AddonChange::plan(&client, addon, &objects, &image, !config.is_empty())?
+            let Some(change) =
+                AddonChange::plan(&client, addon, &objects, &image, !config.is_empty(), moved)?
             else {
                 continue;
             };
@@ -139,6 +145,17 @@ impl ClusterPlan {
         Ok(plan)
     }
 
+    /// Plans the move of cluster-info, and returns that of kube-proxy's kubeconfig.
+    fn add_endpoint(&mut self, node: &Request, client: &Client) -> cli::Result<Option<(String, String)>> {
+        if let Some((_, moved)) =
+            endpoint::moved_entry(&node.platform, client, endpoint::CLUSTER_INFO, "kubeconfig")?
+        {
+            self.cluster_info = Some(moved);
+            self.changes.push(change_record("configmap/cluster-info", std::iter::empty()));
+        }
+        endpoint::moved_entry(&node.platform, client, addons::PROXY_CONFIG_MAP, "kubeconfig.conf")
+    }
+
     /// Applies the plan. Returns false if it stopped at a failure that it has reported.
     pub(crate) fn apply(
         &self,
@@ -187,6 +204,14 @@ impl ClusterPlan {
                     return Ok(false);
                 }
             }
+        }
+        if let Some(kubeconfig) = &self.cluster_info {
+            // The stored join credentials name the former address.
+            node.remove("/var/lib/bareplane/kubeadm/credentials.json")?;
+            patch_all(
+                &client,
+                &[(endpoint::CLUSTER_INFO.into(), json!({"data": {"kubeconfig": kubeconfig}}))],
+            )?;
         }
         if self.needs_upload {
             journal.store(&node.root, Scope::Cluster)?;
@@ -257,6 +282,6 @@ fn change_record<'a>(object: &str, differences: impl Iterator<Item = &'a Differe
         action: Action::Update,
         before_sha256: None,
         after_sha256: None,
-        diff: Some(diff.collect()),
+        diff: Some(diff.collect()).filter(|diff: &String| !diff.is_empty()),
     }
 }

@@ -44,7 +44,8 @@ impl ManagedKeys {
             (None, Err(reason)) => format!("cluster.encryption cannot take over the present keys: {reason}"),
             (None, Ok(_)) if has_unused_file => {
                 format!(
-                    "{ENCRYPTION_CONFIG} is not in use, and may hold keys that are still needed: move it away"
+                    "{ENCRYPTION_CONFIG} is not in use, but Secrets may need its keys: if the API server cannot read them, add \
+                     {ENCRYPTION_FLAG}={ENCRYPTION_CONFIG} to its manifest; otherwise move the file away, and keep it"
                 )
             }
             (None, Ok(before)) => {

@@ -26,8 +26,8 @@
 //! These changes cannot work on a running cluster. They are critical findings, and
 //! `apply` then changes nothing:
 //!
-//! - the version (see kubeadm-upgrade(1)), the cluster's name and endpoint, and the
-//!   node's name and address
+//! - the version (see kubeadm-upgrade(1)), the cluster's name, and the node's name and address
+//! - the endpoint, unless it moves from one of `network.extra_vips` and the API answers at the new one
 //! - the networks of pods and services, the node mask and the DNS domain
 //! - etcd's data directory, peer address and minor version; another etcd, or another
 //!   prefix in it; the directory of the certificates
@@ -93,6 +93,7 @@ mod addons;
 mod apply;
 mod cluster;
 mod encryption;
+mod endpoint;
 mod journal;
 mod limits;
 mod plan;

@@ -10,10 +10,10 @@ use records::{Action, Change, Finding};
 
 use crate::encryption::{self, ManagedKeys};
 use crate::journal::{Files, Journal};
-use crate::limits;
 use crate::render::{CERTIFICATES, Renderer};
 use crate::request::{Request, Scope, refuse};
 use crate::restart::Component;
+use crate::{endpoint, limits};
 
 pub(crate) type Differences = BTreeMap<Source, Vec<Difference>>;
 
@@ -27,12 +27,14 @@ pub(crate) struct ComponentChange {
 }
 
 /// The changes to a node's files.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct NodePlan {
     pub(crate) has_joined: bool,
     pub(crate) desired: DesiredSettings,
     pub(crate) components: BTreeMap<Component, ComponentChange>,
     pub(crate) has_new_images: bool,
     pub(crate) has_new_patches: bool,
+    pub(crate) has_new_endpoint: bool,
     /// The findings after the change. A critical one forbids it.
     pub(crate) findings: Vec<Finding>,
     /// The failures that the change resolves.
@@ -55,6 +57,7 @@ impl NodePlan {
             components: BTreeMap::new(),
             has_new_images: false,
             has_new_patches: false,
+            has_new_endpoint: false,
             findings: Vec::new(),
             resolved_findings: Vec::new(),
             unfinished_change,
@@ -255,6 +258,10 @@ impl Planner<'_> {
             }
             self.select_certificates(&renderer, &mut components)?;
         }
+        for (component, path, content) in endpoint::moved_files(self.node, self.view)? {
+            components.entry(component).or_default().files.insert(path, Some(content));
+            plan.has_new_endpoint = true;
+        }
         plan.components = components;
         Ok(())
     }
@@ -326,7 +333,10 @@ impl Planner<'_> {
         let no_settings = Settings::new();
         let mut diffs = self.check_edits(plan, &staged, refusals)?;
         let keeps_etcd_data = etcd_data_dir(self.view)? == etcd_data_dir(&staged)?;
-        for (&source, before) in &self.current {
+        if plan.has_new_endpoint {
+            endpoint::check_new_address(self.node, refusals);
+        }
+        for (&source, before) in self.current.iter().filter(|(source, _)| **source != Source::Membership) {
             for (name, before, after) in
                 changed_settings(before, staged_settings.get(&source).unwrap_or(&no_settings))
             {

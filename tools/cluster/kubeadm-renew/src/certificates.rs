@@ -76,6 +76,17 @@ pub(crate) struct DueCertificate {
     pub(crate) sha256: String,
 }
 
+/// Returns the certificates and kubeconfigs that the cluster's CA has issued to this control plane.
+pub(crate) fn issued_by_cluster_ca(node: &Node) -> cli::Result<Vec<DueCertificate>> {
+    let mut findings = Vec::new();
+    let mut due = find_due(node, Scope::All, SystemTime::now(), &mut findings)?;
+    if let Some(finding) = findings.iter().find(|finding| finding.check == "unreadable") {
+        return Err(cli::Error::invalid(format!("reading {}", finding.target), &finding.why));
+    }
+    due.retain(|due| RENEWABLE.iter().any(|(name, _, ca)| (*name, *ca) == (due.name, "ca")));
+    Ok(due)
+}
+
 /// Returns the due certificates of a control plane, and adds a finding for each that cannot be renewed.
 pub(crate) fn find_due(
     node: &Node,

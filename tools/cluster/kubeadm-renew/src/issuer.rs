@@ -73,6 +73,21 @@ impl<'a> Issuer<'a> {
         Ok([certificate, key].concat())
     }
 
+    /// Creates a CA and a key for tokens, with the cluster's algorithm. Returns their directory.
+    pub(crate) fn create_authority(&self) -> cli::Result<String> {
+        let (directory, config) = (format!("{STATE_DIR}/new"), format!("{STATE_DIR}/new/kubeadm.yaml"));
+        // kubeadm would keep the files of an interrupted run.
+        std::fs::remove_dir_all(self.node.root.path(&directory)).ok();
+        self.node.create_private_dir(&directory)?;
+        let text =
+            String::from_utf8_lossy(&self.node.read(&self.offline_config)?.unwrap_or_default()).into_owned();
+        let text = text.replace(&format!("{:?}", self.node.certificates_dir), &format!("{directory:?}"));
+        self.node.write(&config, text.as_bytes(), 0o600)?;
+        self.run(&["init", "phase", "certs", "ca", "--config", &config])?;
+        self.run(&["init", "phase", "certs", "sa", "--config", &config])?;
+        Ok(directory)
+    }
+
     fn fetch_cluster_config(&self) -> kubernetes::Result<()> {
         let client = kubernetes::Client::new(&kubernetes::Config::load(&self.node.root.path(ADMIN_CONF))?)?;
         let path = "/api/v1/namespaces/kube-system/configmaps/kubeadm-config";

@@ -15,6 +15,7 @@ use crate::marks;
 const PKI_DIR: &str = "/var/lib/kubelet/pki";
 pub(crate) const CLIENT_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
 pub(crate) const SERVING_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet.crt";
+const SIGNED_SERVING_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-server-current.pem";
 const SERVING_KEY: &str = "/var/lib/kubelet/pki/kubelet.key";
 const CONFIG: &str = "/var/lib/kubelet/config.yaml";
 /// The kubelet rotates its certificate when 10 to 30 % of its lifetime remain. With less than this fraction,
@@ -114,13 +115,35 @@ impl KubeletPlan {
     }
 }
 
+/// Gives the kubelet these client credentials. At its next start, it requests a serving certificate if it had one of the
+/// cluster's CA.
+pub(crate) fn replace_certificates(node: &Node, credentials: &[u8]) -> cli::Result<()> {
+    let plan =
+        KubeletPlan { locked_out_as: Some(node.name()?), is_kubeconfig_due: true, ..KubeletPlan::default() };
+    plan.write_files(node, Some(credentials))?;
+    node.remove(SIGNED_SERVING_CERTIFICATE)
+}
+
+/// Fails while the kubelet waits for the serving certificate that it has requested.
+pub(crate) fn check_serving_certificate(node: &Node) -> cli::Result<()> {
+    if read_config(node)?["serverTLSBootstrap"] == true && node.read(SIGNED_SERVING_CERTIFICATE)?.is_none() {
+        let error = Error::unavailable("waiting for the kubelet", "its serving certificate is not approved");
+        return Err(error.hint("see `kubectl get csr`"));
+    }
+    Ok(())
+}
+
+fn read_config(node: &Node) -> cli::Result<serde_json::Value> {
+    let config = yaml::parse(&String::from_utf8_lossy(&node.read(CONFIG)?.unwrap_or_default()));
+    Ok(config.map(|config| config.value.to_json()).unwrap_or_default())
+}
+
 /// Returns whether the kubelet serves a certificate of its own making that is due.
 fn is_serving_due(node: &Node, scope: Scope, now: SystemTime) -> cli::Result<bool> {
-    let config = yaml::parse(&String::from_utf8_lossy(&node.read(CONFIG)?.unwrap_or_default()));
-    let config = config.map(|config| config.value.to_json()).unwrap_or_default();
+    let config = read_config(node)?;
     let has_other_source = config["serverTLSBootstrap"] == true
         || config["tlsCertFile"].as_str().is_some_and(|path| !path.is_empty())
-        || node.read(&format!("{PKI_DIR}/kubelet-server-current.pem"))?.is_some();
+        || node.read(SIGNED_SERVING_CERTIFICATE)?.is_some();
     let certificate = read_leaf(node, SERVING_CERTIFICATE)?;
     // The kubelet names its throwaway CA `HOST-ca@TIME`.
     Ok(!has_other_source

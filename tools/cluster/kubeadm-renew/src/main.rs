@@ -42,7 +42,7 @@
 //! The timer of `cluster.certificate_renewal` uses `--take-turns`. A control plane then waits
 //! for the Lease `bareplane-renewal` in kube-system, and holds the cluster's lock. It ends
 //! with status 3 while a flow runs, a roll is unfinished, or another API server is not
-//! ready. A second before its API server stops, it drops the balancers' new connections with
+//! ready. In the last case it goes on, as with `--keep-etcd`, once half of `--within` has passed. A second before its API server stops, it drops the balancers' new connections with
 //! `nft`, so that they choose another. A write may still time out if its etcd member is the
 //! leader. A worker restarts only its kubelet, and not while it is cordoned or has no API.
 //!
@@ -52,6 +52,11 @@
 //! again before it expires. `approve` runs as a service on every control plane. It approves a request
 //! only if a node of the document has made it, for no more than that host's name, with or without
 //! `network.domain`, and its addresses. Any other stays pending, with the warning `signing-request`.
+//!
+//! # Rotating the CA
+//!
+//! `new-ca` and `rotate` are the steps of `cluster-renew --rotate-ca`, which brings the keys to all nodes and keeps the
+//! order of the phases. The CAs of etcd and of the front proxy stay.
 //!
 //! # Checks
 //!
@@ -65,7 +70,7 @@
 //!
 //! # Files
 //!
-//! - `/var/lib/bareplane/renew`: marks of unfinished work
+//! - `/var/lib/bareplane/renew`: marks of unfinished work, and the keys of an unfinished rotation
 //! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
 //!
 //! # Exit status
@@ -92,6 +97,8 @@ mod issuer;
 mod kubelet;
 mod marks;
 mod plan;
+mod rotation;
+mod rotation_objects;
 mod signing_request;
 mod turn;
 mod verify;
@@ -108,11 +115,13 @@ use kubeadm_options::Node;
 use crate::certificates::Scope;
 use crate::issuer::Issuer;
 use crate::plan::Plan;
+use crate::rotation::Rotation;
 use crate::turn::Turn;
 
 /// Size limit for the kubelet's credentials; far above a certificate and its key.
 const MAX_CREDENTIALS_BYTES: u64 = 1 << 20;
 const ISSUE_LOCK_TIMEOUT: Duration = Duration::from_mins(8);
+const ROTATION_TIMEOUT: Duration = Duration::from_mins(8);
 
 #[derive(Parser)]
 struct Args {
@@ -144,6 +153,19 @@ enum Command {
         /// Time limit for the restarts
         #[arg(long, value_name = "TIME", default_value = "8m")]
         timeout: cli::Duration,
+    },
+    /// Start a rotation of the CA unless one is unfinished, and print its keys
+    NewCa(NodeArgs),
+    /// Take this node through a phase of that rotation
+    Rotate {
+        /// Whether to make the changes
+        #[arg(value_parser = ["plan", "apply"])]
+        mode: String,
+        #[command(flatten)]
+        node: NodeArgs,
+        /// The phase
+        #[arg(long)]
+        phase: rotation::Phase,
     },
     /// Approve the serving certificates of the document's kubelets, until stopped
     Approve(NodeArgs),
@@ -184,6 +206,9 @@ struct ScopeArgs {
     /// Renew only what no longer works, and restart no pod that is ready
     #[arg(long, conflicts_with = "within")]
     only_expired: bool,
+    /// Do not restart etcd, which reads its certificates for each connection; for a cluster with a member down
+    #[arg(long, conflicts_with = "only_expired")]
+    keep_etcd: bool,
 }
 
 impl NodeArgs {
@@ -215,7 +240,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Plan { node, scope } => {
             let node = node.open()?;
-            let plan = Plan::build(&node, scope.scope(), false, SystemTime::now())?;
+            let plan = Plan::build(&node, scope.scope(), false, scope.keep_etcd, SystemTime::now())?;
             let changes = plan.changes(&node);
             changes.iter().try_for_each(|change| out.emit(change))?;
             let answer = out.emit_findings(&plan.findings)?;
@@ -225,22 +250,55 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let mut node = options.open()?;
             let credentials =
                 kubelet_credentials.as_ref().map(|file| file.read(MAX_CREDENTIALS_BYTES)).transpose()?;
+            let mut is_urgent = false;
             if *take_turns {
-                let plan = Plan::build(&node, scope.scope(), credentials.is_some(), SystemTime::now())?;
+                let plan = Plan::build(
+                    &node,
+                    scope.scope(),
+                    credentials.is_some(),
+                    scope.keep_etcd,
+                    SystemTime::now(),
+                )?;
                 if plan.changes(&node).is_empty() || !plan.findings.is_empty() {
                     return out.emit_findings(&plan.findings);
                 }
+                let half = Scope::Within(scope.within.map_or(Duration::ZERO, |time| *time / 2));
+                is_urgent = !Plan::build(&node, half, true, true, SystemTime::now())?.certificates.is_empty();
             }
-            let turn = take_turns.then(|| Turn::take(&node, **timeout)).transpose()?;
+            let turn = take_turns.then(|| Turn::take(&node, **timeout, is_urgent)).transpose()?;
+            let keeps_etcd = scope.keep_etcd || turn.as_ref().is_some_and(|turn| turn.lacks_peer);
             let _lock = node.lock(Instant::now() + **timeout)?;
-            let plan = Plan::build(&node, scope.scope(), credentials.is_some(), SystemTime::now())?;
+            let plan =
+                Plan::build(&node, scope.scope(), credentials.is_some(), keeps_etcd, SystemTime::now())?;
             if !plan.findings.is_empty() {
                 return out.emit_findings(&plan.findings);
             }
             let deadline = Instant::now() + **timeout;
-            apply::apply(&node, &options.kubeadm, &plan, credentials, *take_turns, deadline, out)?;
+            apply::apply(
+                &node,
+                &options.kubeadm,
+                &plan,
+                credentials,
+                *take_turns || keeps_etcd,
+                deadline,
+                out,
+            )?;
             turn.into_iter().for_each(Turn::finish);
             Ok(Answer::Yes)
+        }
+        Command::NewCa(options) => {
+            let mut node = options.open()?;
+            let _lock = node.lock(Instant::now() + ISSUE_LOCK_TIMEOUT)?;
+            out.write(&rotation::start(&node, &options.kubeadm)?)?;
+            Ok(Answer::Yes)
+        }
+        Command::Rotate { mode, node: options, phase } => {
+            let mut node = options.open()?;
+            if mode == "plan" {
+                return Rotation::open(&node, *phase)?.plan(out);
+            }
+            let _lock = node.lock(Instant::now() + ROTATION_TIMEOUT)?;
+            Rotation::open(&node, *phase)?.apply(&options.kubeadm, Instant::now() + ROTATION_TIMEOUT, out)
         }
         Command::Approve(node) => {
             approver::run(&Node::open(&node.file, node.host.as_deref(), &node.root)?, out)

@@ -38,6 +38,7 @@ impl Plan {
         node: &Node,
         scope: Scope,
         has_credentials: bool,
+        keeps_etcd: bool,
         now: SystemTime,
     ) -> cli::Result<Self> {
         let mut findings = Vec::new();
@@ -58,7 +59,12 @@ impl Plan {
                 Vec::new()
             }
             Scope::Expired => unready_pods(node),
-            Scope::All | Scope::Within(_) => with_dependents(outdated_pods(node, &certificates)?),
+            Scope::All | Scope::Within(_) => {
+                let mut pods = outdated_pods(node, &certificates)?;
+                // Without one of its members, etcd would lose its quorum in a restart.
+                pods.retain(|pod| !keeps_etcd || *pod != StaticPod::Etcd);
+                with_dependents(pods)
+            }
         };
         Ok(Self { scope, certificates, kubelet, pods, is_repair_pending, findings })
     }

@@ -28,6 +28,8 @@ const CONTEXT: &str = "postponing the renewal";
 pub(crate) struct Turn {
     lease: Option<(Client, String)>,
     locks: Vec<Lock>,
+    /// Whether another control plane is down.
+    pub(crate) lacks_peer: bool,
 }
 
 fn request_deadline() -> Instant {
@@ -35,9 +37,9 @@ fn request_deadline() -> Instant {
 }
 
 impl Turn {
-    /// Waits for the other control planes, each of which may take `timeout`.
-    pub(crate) fn take(node: &Node, timeout: Duration) -> Result<Self> {
-        let mut turn = Self { lease: None, locks: Vec::new() };
+    /// Waits for the other control planes, each of which may take `timeout`. Only an urgent renewal goes on without one.
+    pub(crate) fn take(node: &Node, timeout: Duration, is_urgent: bool) -> Result<Self> {
+        let mut turn = Self { lease: None, locks: Vec::new(), lacks_peer: false };
         if node.api_server.is_none() {
             return require_schedulable(node).map(|()| turn);
         }
@@ -48,7 +50,10 @@ impl Turn {
             let deadline = Instant::now() + node.platform.control_planes().map(|_| timeout).sum::<Duration>();
             let uid = poll(deadline, || acquire_lease(&client, &node.host.name, timeout * 2))?;
             turn.lease = Some((client, uid));
-            require_ready_peers(node)?;
+            match require_ready_peers(node) {
+                Err(_) if is_urgent => turn.lacks_peer = true,
+                result => result?,
+            }
         }
         Ok(turn)
     }
@@ -93,6 +98,10 @@ fn lock_out_operations(node: &Node) -> Result<Vec<Lock>> {
         });
         std::fs::write(holder, format!("the renewal of certificates on {}", node.host.name))
             .context(CONTEXT)?;
+    }
+    if node.root.path(cluster_records::rotation::KEYS_FILE).exists() {
+        return Err(Error::unavailable(CONTEXT, "a rotation of the CA is unfinished")
+            .hint("run `cluster-renew --rotate-ca`"));
     }
     let journal =
         node.read(ROLL_JOURNAL)?.map(|json| serde_json::from_slice::<Value>(&json).unwrap_or_default());

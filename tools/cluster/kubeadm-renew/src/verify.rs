@@ -70,7 +70,7 @@ fn check_served(node: &Node, url: &str, path: &str) -> cli::Result<()> {
 }
 
 /// Requests a path that anonymous clients may not read.
-fn check_login(node: &Node, kubeconfig: &str, server: Option<&str>) -> cli::Result<()> {
+pub(crate) fn check_login(node: &Node, kubeconfig: &str, server: Option<&str>) -> cli::Result<()> {
     let context = || format!("logging in with {kubeconfig}");
     let mut config = kubernetes::Config::load(&node.root.path(kubeconfig)).context(context())?;
     if let Some(server) = server {

@@ -15,7 +15,7 @@ use kubeadm_options::Node;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
-use crate::{etcdutl, survey};
+use crate::{image, survey};
 
 const STAGING_PREFIX: &str = "bareplane-restore-";
 
@@ -85,7 +85,7 @@ impl<'a> DataDir<'a> {
         );
         let own_image = self.node.etcd.as_ref().and_then(|etcd| etcd.image());
         let image = own_image.or_else(|| backup.metadata()?.etcd_image.as_deref());
-        let result = etcdutl::run(program, image.filter(|_| self.node.is_live), &args, deadline);
+        let result = image::run_etcdutl(program, image.filter(|_| self.node.is_live), &args, deadline);
         if result.is_err() {
             // The old etcd may still need the space.
             self.remove_staged().context(context())?;

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use backup_archive::Metadata;
 use cli::Context;
 use kubeadm::backup::ENCRYPTION_FLAG;
+use kubeadm::encryption::ENCRYPTION_CONFIG;
 use kubeadm::static_pod::{Manifest, StaticPod};
 use kubeadm_options::Node;
 use records::{Finding, Rule, Severity, Status};
@@ -76,6 +77,11 @@ const UNENCRYPTED: Rule = rule(
     "keys",
     "the backup is from before cluster.encryption, and a new control plane could not read its Secrets",
     "remove cluster.encryption until the cluster runs again",
+);
+const ENCRYPTED: Rule = rule(
+    "keys",
+    "the backup is encrypted, and the document would give a new control plane no key for its Secrets",
+    "add cluster.encryption; `etcd-check applied BACKUP` prints the document of the backup",
 );
 
 /// Returns the findings that forbid the restore on this host.
@@ -173,13 +179,22 @@ fn check_versions(node: &Node, metadata: &Metadata) -> Vec<Finding> {
 }
 
 fn check_encryption(node: &Node, metadata: &Metadata) -> Option<Finding> {
+    let cluster = &node.platform.cluster;
     let rule = match (&node.api_server, &metadata.encryption_config) {
         (Some(api), Some(path))
             if api.flag_file(ENCRYPTION_FLAG).is_none() && api.host_path(path).as_ref() != Some(path) =>
         {
             UNMOUNTED_KEYS
         }
-        (None, None) if node.platform.cluster.encryption.is_some() => UNENCRYPTED,
+        (None, None) if cluster.encryption.is_some() => UNENCRYPTED,
+        // A file of the user's own is named by a flag, perhaps in an extra document.
+        (None, Some(path))
+            if path == ENCRYPTION_CONFIG
+                && cluster.encryption.is_none()
+                && !cluster.api_server.flags.contains_key(&ENCRYPTION_FLAG[2..]) =>
+        {
+            ENCRYPTED
+        }
         _ => return None,
     };
     Some(Finding { file: metadata.encryption_config.clone(), ..rule.finding(&node.host.name, Status::Fail) })

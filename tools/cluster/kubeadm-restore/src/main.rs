@@ -64,6 +64,12 @@
 //! - certificate: a certificate of this node has expired
 //! - keys: the backup lacks keys that this node needs, or the API server cannot mount them
 //!
+//! # Testing a backup
+//!
+//! `test` starts an etcd and an API server from the backup's images, in a network of their own, and lists all Secrets
+//! with the backup's keys. Its finding `secrets` has their number. It needs twice the backup's size on the disk of
+//! `/var/lib/bareplane`, and the memory of a second API server.
+//!
 //! # Files
 //!
 //! - `/var/lib/etcd/member.before-ID`: the former data; remove it when all is well
@@ -92,11 +98,12 @@
 mod agreement;
 mod backup;
 mod data;
-mod etcdutl;
 mod former;
 mod guard;
+mod image;
 mod keys;
 mod phases;
+mod rehearsal;
 mod state;
 mod survey;
 
@@ -116,6 +123,8 @@ use crate::former::FormerManifests;
 use crate::phases::Run;
 use crate::state::{Phase, STATE_DIR};
 
+const TEST_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(15);
+
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
@@ -128,6 +137,8 @@ enum Command {
     Status(NodeArgs),
     /// Show what would be replaced
     Plan(RestoreArgs),
+    /// Restore the backup into a scratch etcd, and read its Secrets; the cluster is left alone
+    Test(NodeArgs),
     /// Restore this control plane
     Apply {
         #[command(flatten)]
@@ -217,6 +228,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let (node, backup) = options.open()?;
             out.emit(&survey::report(&node, &backup)?)?;
             Ok(Answer::Yes)
+        }
+        Command::Test(options) => {
+            let (mut node, backup) = options.open()?;
+            let deadline = Instant::now() + TEST_TIMEOUT;
+            let _lock = node.lock(deadline)?;
+            rehearsal::run(&node, &backup, deadline, out)
         }
         Command::Plan(options) => {
             let (mut node, backup) = options.node.open()?;

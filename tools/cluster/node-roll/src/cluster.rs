@@ -104,7 +104,7 @@ impl<'a> Cluster<'a> {
     pub(crate) fn balancer<T: DeserializeOwned>(&self, host: &str, request: BalancerRequest) -> Result<T> {
         let settings = self.platform.load_balancing.as_ref();
         let socket = settings.map(|settings| settings.stats_socket.clone()).unwrap_or_default();
-        self.call(host, &Request::Balancer { socket, vips: self.platform.network.vips.clone(), request })
+        self.call(host, &Request::Balancer { socket, vips: self.platform.all_vips().collect(), request })
     }
 
     fn on_any_control_plane<T>(&self, avoided: &str, call: impl Fn(&Host) -> Result<T>) -> Result<T> {

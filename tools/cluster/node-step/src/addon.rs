@@ -15,7 +15,8 @@ use records::{Action, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::objects::{Object, Objects, condense, has_objects, lines, may_hold_data, parse};
+use crate::deletion::{self, Deletion, existing_objects};
+use crate::objects::{Object, Objects, condense, has_objects, lines, parse};
 use crate::step::{
     ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
 };
@@ -41,6 +42,9 @@ pub(crate) struct Args {
     /// Seconds to wait until it is ready
     #[arg(default_value = "300")]
     seconds: u32,
+    /// Delete this object, although it may hold data; may be repeated
+    #[arg(long, value_name = "KIND/NAME")]
+    delete_data: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -95,7 +99,13 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     } else {
         addon.remove(recorded)
     }?;
-    change.map_or(Ok(()), |(action, diff)| step.report_change(&format!("add-on {}", args.name), action, diff))
+    let Some(AddonChange { action, diff, deletion }) = change else {
+        Deletion::default().warn_of_unmatched(&args.name, &args.delete_data);
+        return Ok(());
+    };
+    deletion.warn_of_unmatched(&args.name, &args.delete_data);
+    step.report_change(&format!("add-on {}", args.name), action, diff)?;
+    deletion.report(step, &args.name)
 }
 
 fn report_leftovers(step: &mut Step, wanted: &str) -> Result {
@@ -125,8 +135,13 @@ fn report_leftovers(step: &mut Step, wanted: &str) -> Result {
     Ok(())
 }
 
-/// The action and diff of a change, if there is one.
-type Outcome = Result<Option<(Action, Option<String>)>>;
+struct AddonChange {
+    action: Action,
+    diff: Option<String>,
+    deletion: Deletion,
+}
+
+type Outcome = Result<Option<AddonChange>>;
 
 struct Addon<'a, 'b> {
     step: &'a Step<'b>,
@@ -219,30 +234,17 @@ impl Addon<'_, '_> {
             let bytes = fs::read(self.file("yaml")).invalid(format!("reading {}", self.file("yaml")))?;
             ("manifest", text(&bytes), vec![files::sha256_hex(&bytes)])
         };
-        let mut diff = None;
+        let (mut diff, mut wanted) = (None, manifest.clone());
         if let Some(record) = recorded {
             if record.kind != kind || record.namespace != *namespace {
                 let why = format!("it is installed as a {} in {}", record.kind, record.namespace);
                 return Err(self.refuse("addon-moved", "", &why, "first remove it with `remove: true`"));
             }
             let is_current = digests.contains(&record.digest);
-            diff = if kind == "chart" && !is_current {
-                let values = self.file("values");
-                let template = [
-                    "helm",
-                    "template",
-                    "--namespace",
-                    namespace,
-                    "--values",
-                    &values,
-                    "--no-hooks",
-                    name,
-                    &chart,
-                ];
-                self.diff(&self.step.read(&template).unwrap_or_default())?
-            } else {
-                self.diff(&manifest)?
-            };
+            if kind == "chart" && !is_current {
+                wanted = chart::render(self.step, name, namespace, &chart, &self.file("values"));
+            }
+            diff = self.diff(&wanted)?;
             if is_current
                 && diff.is_none()
                 && !manifest.is_empty()
@@ -251,15 +253,29 @@ impl Addon<'_, '_> {
                 return Ok(None);
             }
         }
-        match (self.step.is_apply(), kind) {
-            (false, _) => {}
-            (true, "chart") => self.install_chart(&digests[0])?,
-            (true, _) => self.install_manifest(&digests[0], recorded.map_or("", |record| &record.objects))?,
-        }
-        Ok(Some((
-            if recorded.is_some() { Action::Update } else { Action::Create },
-            diff.filter(|it| !it.is_empty()).map(|it| if kind == "chart" { redact::diff(&it) } else { it }),
-        )))
+        let before = match (recorded, kind) {
+            (None, _) => BTreeSet::new(),
+            (_, "chart") => existing_objects(self.step, &manifest)?,
+            (Some(record), _) => lines(&record.objects),
+        };
+        let deletion = match (self.step.is_apply(), kind) {
+            // A chart that cannot be rendered fails before it deletes anything.
+            (false, _) if before.is_empty() || wanted.is_empty() => Deletion::default(),
+            (false, _) => self.deletion(&before - &existing_objects(self.step, &wanted)?)?,
+            (true, "chart") => self.install_chart(&digests[0], &before)?,
+            (true, _) => self.install_manifest(&digests[0], &before)?,
+        };
+        Ok(Some(AddonChange {
+            action: if recorded.is_some() { Action::Update } else { Action::Create },
+            diff: diff
+                .filter(|it| !it.is_empty())
+                .map(|it| if kind == "chart" { redact::diff(&it) } else { it }),
+            deletion,
+        }))
+    }
+
+    fn deletion(&self, objects: BTreeSet<String>) -> cli::Result<Deletion> {
+        Deletion::plan(self.step, objects, &self.args.delete_data)
     }
 
     fn apply(&self, file: &str, input: &str, is_forced: bool) -> Result {
@@ -289,23 +305,21 @@ impl Addon<'_, '_> {
         }
     }
 
-    fn install_manifest(&self, digest: &str, recorded_objects: &str) -> Result {
+    fn install_manifest(&self, digest: &str, before: &BTreeSet<String>) -> Result<Deletion> {
         let (namespace, file) = (&self.args.namespace, self.file("yaml"));
-        let before = lines(recorded_objects);
         if !self.step.succeeds(&["kubectl", "get", "namespace", namespace]) {
             self.step.call(&["kubectl", "create", "namespace", namespace])?;
         }
         self.apply(&file, "", !before.is_empty())?;
-        let objects = match parse(&self.step.read(&["kubectl", "get", "-f", &file, "-o", "json"])?)? {
-            Objects::One(object) => vec![object],
-            Objects::List { items } => items,
-        };
+        let objects =
+            parse::<Objects>(&self.step.read(&["kubectl", "get", "-f", &file, "-o", "json"])?)?.into_list();
         let now: BTreeSet<_> = objects.iter().map(Object::line).collect();
-        self.record("manifest", "", &(&before | &now))?;
+        self.record("manifest", "", &(before | &now))?;
         let deadline = Instant::now() + self.timeout();
         objects.iter().try_for_each(|object| self.wait_until_ready(object, deadline))?;
-        self.delete(&(&before - &now))?;
-        self.record("manifest", digest, &now)
+        let deletion = self.deletion(before - &now)?;
+        deletion.apply(self.step)?;
+        self.record("manifest", digest, &now).map(|()| deletion)
     }
 
     fn wait_until_ready(&self, object: &Object, deadline: Instant) -> Result {
@@ -325,13 +339,12 @@ impl Addon<'_, '_> {
         Err(self.refuse("addon-ready", &last_lines(&text(&output.stderr), 1), &why, &fix))
     }
 
-    fn install_chart(&self, digest: &str) -> Result {
+    fn install_chart(&self, digest: &str, before: &BTreeSet<String>) -> Result<Deletion> {
         let (Args { name, namespace, seconds, .. }, chart) = (self.args, self.file("tgz"));
         self.record("chart", "", &BTreeSet::new())?;
-        // The lock is held, so a pending revision is one of an interrupted run. Helm would refuse to continue.
-        let pending =
-            format!("owner=helm,name={name},status in (pending-install,pending-upgrade,pending-rollback)");
-        self.step.call(&["kubectl", "-n", namespace, "delete", "secret", "-l", &pending])?;
+        // Only the upgrade itself shows for certain what leaves the chart, so all data is protected.
+        Deletion::plan(self.step, before.clone(), &[])?.protect_from_helm(self.step)?;
+        chart::drop_pending_revisions(self.step, name, namespace)?;
         // Helm itself never upgrades the definitions in crds/.
         let definitions = chart::definitions(self.step, &chart)?;
         if has_objects(&definitions) {
@@ -371,48 +384,34 @@ impl Addon<'_, '_> {
                 &fix,
             ));
         }
-        self.record("chart", digest, &BTreeSet::new())
-    }
-
-    fn delete(&self, objects: &BTreeSet<String>) -> Result {
-        for line in objects {
-            let [kind, namespace, name] = line.split(' ').collect::<Vec<_>>()[..] else { continue };
-            if may_hold_data(kind) {
-                cli::warn(format!("add-on {}: {kind} {name} stays, since it may hold data", self.args.name));
-            } else {
-                self.step.call(&[
-                    "kubectl",
-                    "-n",
-                    namespace,
-                    "delete",
-                    "--ignore-not-found",
-                    "--wait=false",
-                    "--",
-                    kind,
-                    name,
-                ])?;
-            }
+        let mut deletion = Deletion::default();
+        if !before.is_empty() {
+            let release = self.step.read(&["helm", "get", "manifest", "--namespace", namespace, name])?;
+            deletion = self.deletion(before - &existing_objects(self.step, &release)?)?;
+            deletion::delete(self.step, &deletion.named)?;
         }
-        Ok(())
+        self.record("chart", digest, &BTreeSet::new()).map(|()| deletion)
     }
 
     fn remove(&self, recorded: Option<Record>) -> Outcome {
         let Args { name, seconds, .. } = self.args;
-        if self.step.is_apply() {
-            if let Some(Record { kind, namespace, objects, .. }) = &recorded {
+        let mut change = None;
+        if let Some(Record { kind, namespace, objects, .. }) = recorded {
+            self.step.call(&["kubectl", "config", "set-context", "--current", "--namespace", &namespace])?;
+            let objects = if kind == "chart" {
+                existing_objects(self.step, &chart::release_manifest(self.step, name, &namespace)?)?
+            } else {
+                lines(&objects)
+            };
+            let deletion = self.deletion(objects)?;
+            if self.step.is_apply() {
                 if kind == "chart" {
-                    let timeout = format!("--timeout={seconds}s");
-                    self.step.call(&[
-                        "helm",
-                        "uninstall",
-                        "--ignore-not-found",
-                        "--namespace",
-                        namespace,
-                        &timeout,
-                        name,
-                    ])?;
+                    deletion.protect_from_helm(self.step)?;
+                    chart::uninstall(self.step, name, &namespace, *seconds, !deletion.kept.is_empty())?;
+                    deletion::delete(self.step, &deletion.named)?;
+                } else {
+                    deletion.apply(self.step)?;
                 }
-                self.delete(&lines(objects))?;
                 self.step.call(&[
                     "kubectl",
                     "-n",
@@ -422,8 +421,11 @@ impl Addon<'_, '_> {
                     &self.record_name(),
                 ])?;
             }
+            change = Some(AddonChange { action: Action::Delete, diff: None, deletion });
+        }
+        if self.step.is_apply() {
             fs::remove_file(format!("{MARKERS}/{name}")).ok();
         }
-        Ok(recorded.map(|_| (Action::Delete, None)))
+        Ok(change)
     }
 }

@@ -94,6 +94,26 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     Ok(())
 }
 
+/// Reloads the programs that verify the API servers, after a rotation has changed the cluster's CA.
+pub(crate) fn reload_ca(step: &mut Step) -> Result {
+    let _lock = step.lock()?;
+    let Some(settings) = step.required_platform()?.load_balancing else { return Ok(()) };
+    if settings.ca_file != CA_CERTIFICATE {
+        copy_ca(step, &settings.ca_file)?;
+        let [ca, own] = [CA_CERTIFICATE, &settings.ca_file]
+            .map(|path| read_file(path).split_whitespace().collect::<String>());
+        if step.is_apply()
+            && !ca.split_inclusive("-----ENDCERTIFICATE-----").all(|certificate| own.contains(certificate))
+        {
+            return Err(step::Stop::Status(1));
+        }
+    }
+    step.change("/run/systemd/units/haproxy", Action::Update, |step| {
+        step.call(&["systemctl", "reload", "haproxy"])?;
+        if step.unit("is-active", WATCHER) { step.call(&["systemctl", "restart", WATCHER]) } else { Ok(()) }
+    })
+}
+
 /// Copies the cluster's CA to `load_balancing.ca_file`. A file that this step has not written is the user's, and stays.
 fn copy_ca(step: &mut Step, path: &str) -> Result {
     let [ca, current, written] = [CA_CERTIFICATE, path, WRITTEN_CA].map(read_file);

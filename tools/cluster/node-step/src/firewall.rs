@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use cli::Error;
 use node::{HostFirewall, Options, Requirements};
-use platform::CniPort;
+use platform::PortRange;
 use records::{Action, Finding, Severity, Status};
 
 use crate::rollback::{self, Undo, remove, write};
@@ -15,6 +15,8 @@ const RULES: &str = "/etc/bareplane/firewall.nft";
 /// The table as nft listed it after loading, by which an edit of the running rules shows.
 const LISTING: &str = "/var/lib/bareplane/firewall.listing";
 const LIST: [&str; 5] = ["nft", "list", "table", "inet", "bareplane_host"];
+/// A listener takes 50,000 connections, each of which needs two entries, and keeps them for a while after its end.
+const MIN_TRACKED_CONNECTIONS: u64 = 262_144;
 const SERVICE: &str = "bareplane-firewall.service";
 const UNIT_PATH: &str = "/etc/systemd/system/bareplane-firewall.service";
 /// nftables.service flushes all tables, so this unit follows each of its starts and reloads.
@@ -36,7 +38,7 @@ ExecReload=nft -f /etc/bareplane/firewall.nft
 ExecStop=-nft delete table inet bareplane_host
 
 [Install]
-WantedBy=sysinit.target
+WantedBy=sysinit.target nftables.service
 ";
 
 pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
@@ -46,7 +48,14 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     let host = platform.host(&step.host).ok_or_else(|| {
         Error::invalid("reading the platform document", format!("no host is called {}", step.host))
     })?;
-    let firewall = HostFirewall::new(&Requirements { platform, host, options: Options::default() });
+    let mut firewall = HostFirewall::new(&Requirements { platform, host, options: Options::default() });
+    if let Some(firewall) = firewall.as_mut().filter(|firewall| !firewall.untracked_ports.is_empty())
+        && has_other_tracking(step)
+    {
+        // Its rules would drop the replies of connections that are not tracked.
+        firewall.untracked_ports.clear();
+        warn_of_small_table(step)?;
+    }
     let (before, after) = (read_file(RULES), firewall.as_ref().map(HostFirewall::script).unwrap_or_default());
     let listing = step.read(&LIST).ok();
     if step.is_apply() {
@@ -78,6 +87,25 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     }
     let diff = missing_lines('-', &before, &after) + &missing_lines('+', &after, &before);
     step.report_change(RULES, action, Some(diff).filter(|diff| !diff.is_empty()))
+}
+
+/// Whether another firewall, or a translation of addresses, relies on conntrack.
+fn has_other_tracking(step: &Step) -> bool {
+    let ruleset = step.read(&["nft", "list", "ruleset"]).unwrap_or_default();
+    let mut tables = ruleset.split("\n}\n").filter(|table| !table.contains("table inet bareplane_"));
+    tables.any(|table| ["ct state", "xt match", "type nat"].iter().any(|words| table.contains(words)))
+        || !read_file("/proc/net/ip_tables_names").is_empty()
+}
+
+fn warn_of_small_table(step: &mut Step) -> Result {
+    let limit = read_file("/proc/sys/net/netfilter/nf_conntrack_max");
+    if limit.trim().parse().is_ok_and(|entries: u64| entries >= MIN_TRACKED_CONNECTIONS) {
+        return Ok(());
+    }
+    let why = "another firewall tracks haproxy's connections, and a full conntrack table drops new ones";
+    let fix = format!("set net.netfilter.nf_conntrack_max to {MIN_TRACKED_CONNECTIONS} or more");
+    let finding = step.finding("conntrack", why, &fix).with_current(limit.trim());
+    Ok(step.out.emit(&Finding { status: Status::Warn, severity: Severity::Medium, ..finding })?)
 }
 
 /// Returns the lines of `text` that `other` lacks, each after the sign.
@@ -119,10 +147,10 @@ fn warn_of_closed_ports(step: &mut Step, firewall: &HostFirewall) -> Result {
 }
 
 /// Returns the port and the program of a line of ss(8), unless it listens on loopback.
-fn parse_socket(line: &str) -> Option<(CniPort, &str)> {
+fn parse_socket(line: &str) -> Option<(PortRange, &str)> {
     let (address, port) = line.split_whitespace().nth(4)?.rsplit_once(':')?;
     let address = address.split('%').next()?.trim_matches(['[', ']']).parse::<IpAddr>();
-    let port = CniPort { number: port.parse().ok()?, is_udp: line.starts_with("udp") };
+    let port = PortRange { is_udp: line.starts_with("udp"), ..PortRange::tcp(port.parse().ok()?) };
     let is_local = address.is_ok_and(|address| address.to_canonical().is_loopback());
     (!is_local).then(|| (port, line.split('"').nth(1).unwrap_or("kernel")))
 }

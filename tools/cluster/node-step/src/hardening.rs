@@ -2,15 +2,19 @@
 
 use std::fs;
 
+use base_image_records::AuditFinding;
 use cli::Context;
 use process::ProcessExit;
+use records::{Change, Finding, Status};
 
 use crate::rollback::{self, Undo};
-use crate::step::{Result, Step, exists, pass_on_messages, text};
+use crate::step::{self, Result, Step, exists, pass_on_messages, text};
 
 const JOURNALS: &str = "/var/lib/bareplane/undo/os-harden";
 /// The fixes of the first two could reach an application's `hostPath` volume. The document decides the others.
 const SKIPPED_RULES: [&str; 4] = ["world-writable", "sticky-missing", "swap-none", "firewall-on"];
+/// These would switch unattended upgrades on, which change all hosts in the same hour, without a drain.
+const UPDATE_RULES: [&str; 3] = ["upgrades-lists", "upgrades-on", "upgrades-periodic"];
 /// CIS Kubernetes 1.12, check 4.1.9.
 const EXTRA_RULES: &str = "version: 1
 rules:
@@ -26,7 +30,23 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
         rollback::arm(step, args, &Undo::Hardening(next_journal()))?;
     }
     let output = step.run(&["os-harden", step.verb()], &findings)?;
+    report_dependencies(step, &findings, !step::records::<Change>(&output.stdout).is_empty())?;
     step.pass_on(&output)
+}
+
+/// Names what is left alone when the host changes, and in every run a module that the next boot will lack.
+fn report_dependencies(step: &mut Step, findings: &str, has_changes: bool) -> Result {
+    let mut findings: Vec<Finding> = step::records(findings.as_bytes());
+    findings.retain(|finding| {
+        finding.why.contains(AuditFinding::IN_USE) && (has_changes || finding.status == Status::Warn)
+    });
+    for finding in findings {
+        step.out.emit(&Finding { status: Status::Warn, ..finding })?;
+    }
+    if has_changes && exists("/usr/bin/unattended-upgrade") {
+        cli::info("whether unattended upgrades run is left as it is");
+    }
+    Ok(())
 }
 
 fn audit(step: &Step, mut skipped: Vec<String>) -> Result<String> {
@@ -39,7 +59,14 @@ fn audit(step: &Step, mut skipped: Vec<String>) -> Result<String> {
     let rules = rules.context("writing the rules")?;
     let path = rules.path().to_string_lossy();
     let mut words = vec!["os-audit", "--profile", "kubernetes-node", "--rules", &path];
-    words.extend(skipped.iter().map(String::as_str).chain(SKIPPED_RULES).flat_map(|rule| ["--skip", rule]));
+    words.extend(
+        skipped
+            .iter()
+            .map(String::as_str)
+            .chain(SKIPPED_RULES)
+            .chain(UPDATE_RULES)
+            .flat_map(|rule| ["--skip", rule]),
+    );
     let output = step.run(&words, "")?;
     // os-harden names the findings that remain.
     if !matches!(output.exit, ProcessExit::Code(0 | 1)) {

@@ -7,6 +7,7 @@ use clap::Args as Group;
 use cli::{Context, Error};
 use records::Action;
 
+use crate::access;
 use crate::step::{ADMIN_CONF, Result, Step, Stop};
 
 #[derive(Group)]
@@ -44,7 +45,7 @@ pub(crate) fn cluster_name(step: &Step) -> cli::Result<String> {
     ])
 }
 
-fn api(step: &Step, args: &[&str]) -> cli::Result<String> {
+pub(crate) fn api(step: &Step, args: &[&str]) -> cli::Result<String> {
     step.read(&[&["kubectl", "--request-timeout", "20s"], args].concat())
 }
 
@@ -55,7 +56,7 @@ pub(crate) fn bind(step: &mut Step, Binding { cluster, user, role, namespace }: 
         return invalid(format!("this host belongs to the cluster {actual}, not {cluster}"));
     }
     if role.is_empty() {
-        return Ok(());
+        return access::warn_of_other_roles(step, user, "");
     }
     for (kind, name) in [("clusterrole", role), ("namespace", namespace)] {
         if !name.is_empty()
@@ -70,6 +71,7 @@ pub(crate) fn bind(step: &mut Step, Binding { cluster, user, role, namespace }: 
     } else {
         (vec!["rolebinding", &name, "--namespace", namespace], format!("rolebinding/{namespace}/{name}"))
     };
+    access::warn_of_other_roles(step, user, &path)?;
     let format = ["--ignore-not-found", "-o", "jsonpath={.roleRef.name} {.subjects[*].name}"];
     let bound = api(step, &[&["get"], &binding[..], &format].concat())?;
     if bound == format!("{role} {user}") {
@@ -100,7 +102,13 @@ pub(crate) fn issue(step: &mut Step, Request { validity, user, groups }: &Reques
         step,
         &["--kubeconfig", &path, "auth", "whoami", "-o", "jsonpath={.status.userInfo.username}"],
     ) {
-        Ok(seen) if seen == *user => return Ok(step.out.write(kubeconfig.as_bytes())?),
+        Ok(seen) if seen == *user => {
+            let validity = validity
+                .parse::<cli::Duration>()
+                .map_err(|reason| cli::Error::invalid("reading the validity", reason))?;
+            access::record(step, user, groups, *validity)?;
+            return Ok(step.out.write(kubeconfig.as_bytes())?);
+        }
         Ok(seen) => format!("the API server knows this certificate as {seen}"),
         // kubectl's exit status is the same for every failure.
         Err(error)

@@ -24,11 +24,13 @@
 //! Other programs are looked for in the `PATH`, and first beside this command if the
 //! `PATH` lacks its directory. A step has no time limit of its own.
 
+mod access;
 mod addon;
 mod backup_timer;
 mod balancer;
 mod chart;
 mod cluster;
+mod deletion;
 mod firewall;
 mod hardening;
 mod kubeconfig;
@@ -80,6 +82,8 @@ enum Command {
     Ca(WithMode<cluster::Host>),
     /// Set up haproxy and keepalived
     Balancer(WithMode<balancer::Args>),
+    /// Make haproxy read the cluster's CA again
+    BalancerCa(WithMode<()>),
     /// Renew the join credentials, with a second try
     Renew(WithMode<cluster::JoinArgs>),
     /// Join the cluster, with a second try
@@ -115,6 +119,10 @@ enum Command {
     Bind(WithMode<kubeconfig::Binding>),
     /// Print a new kubeconfig that the API server has accepted
     Issue(kubeconfig::Request),
+    /// List the roles of users and groups
+    Access,
+    /// Delete the bindings that `bind` has made for a user
+    Withdraw(WithMode<access::User>),
 }
 
 #[derive(Group)]
@@ -162,6 +170,9 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::Programs(call) => call.run(step, packages::install_programs),
         Command::Ca(call) => call.run(step, cluster::create_ca),
         Command::Balancer(call) => call.run(step, balancer::set_up),
+        Command::BalancerCa(call) => call.run(step, |step, ()| balancer::reload_ca(step)),
+        Command::Access => access::list(step),
+        Command::Withdraw(call) => call.run(step, access::withdraw),
         Command::Renew(call) => call.run(step, |step, args| args.run(step, "renew")),
         Command::Join(call) => call.run(step, |step, args| args.run(step, step.verb())),
         Command::NodeGroups(call) => call.run(step, node_groups::run),

@@ -16,6 +16,15 @@ pub(crate) enum Objects {
     List { items: Vec<Object> },
 }
 
+impl Objects {
+    pub(crate) fn into_list(self) -> Vec<Object> {
+        match self {
+            Self::One(object) => vec![object],
+            Self::List { items } => items,
+        }
+    }
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Object {
@@ -73,10 +82,6 @@ pub(crate) fn parse<T: DeserializeOwned>(reply: &str) -> cli::Result<T> {
 
 pub(crate) fn lines(text: &str) -> BTreeSet<String> {
     text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
-}
-
-pub(crate) fn may_hold_data(kind: &str) -> bool {
-    ["Namespace", "CustomResourceDefinition.", "PersistentVolume"].iter().any(|start| kind.starts_with(start))
 }
 
 pub(crate) fn has_objects(manifest: &str) -> bool {

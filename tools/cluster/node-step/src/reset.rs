@@ -4,7 +4,7 @@ use std::fs;
 
 use clap::{Args as Group, ValueEnum};
 use cli::{Context, Error};
-use cluster_records::NodeIdentity;
+use cluster_records::{AppliedDocument, NodeIdentity};
 use platform::ApiServer;
 use records::Action;
 
@@ -71,6 +71,11 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
     remove(
         step,
         &["/etc/kubernetes/tmp", "/etc/kubernetes/audit", "/var/lib/bareplane/node-replace", ROLL_STATE],
+    )?;
+    // These hold the cluster's keys, its document, and the login to its backups.
+    remove(
+        step,
+        &["/var/lib/bareplane/renew", AppliedDocument::PATH, "/etc/bareplane/agents/backup-secret"],
     )?;
     // The lock stays, since another command may be waiting for it.
     let state: Vec<_> = list(NODE_STATE).into_iter().filter(|path| !path.ends_with("/lock")).collect();

@@ -45,7 +45,7 @@ impl ListenerSetup {
         let checks = servers.len() * if is_fast_ingress { 2 } else { 1 };
         Ok(Self {
             name: listener.name.clone(),
-            binds: platform.network.vips.iter().map(|vip| SocketAddr::new(*vip, listener.port)).collect(),
+            binds: platform.all_vips().map(|vip| SocketAddr::new(vip, listener.port)).collect(),
             allow: listener.allow.clone(),
             proxy_protocol: listener.proxy_protocol,
             health_check_port: listener.health_check_node_port,

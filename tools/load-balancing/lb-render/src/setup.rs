@@ -1,5 +1,6 @@
 //! Derives the template variables of one balancer from the platform document and the options.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
@@ -154,6 +155,8 @@ struct FamilySetup {
     v6: bool,
     wildcard: &'static str,
     vip: IpAddr,
+    /// With the extra ones, and sorted, so that swapping two of them does not change the adverts.
+    addresses: BTreeSet<IpAddr>,
     bits: u8,
     source: IpAddr,
     peers: Vec<IpAddr>,
@@ -294,6 +297,7 @@ fn families(platform: &Platform, host: &Host) -> Result<Vec<FamilySetup>, SetupE
             v6,
             wildcard: if v6 { "[::]" } else { "*" },
             vip: *vip,
+            addresses: platform.all_vips().filter(|other| other.is_ipv6() == v6).collect(),
             bits: if v6 { 128 } else { 32 },
             source: address(host)?,
             peers: peer_hosts.map(address).collect::<Result<_, _>>()?,

@@ -36,6 +36,20 @@ impl Validator<'_> {
                 );
             }
             families.push(family);
+        }
+        for (n, vip) in network.extra_vips.iter().copied().enumerate() {
+            let path = format!("network.extra_vips[{n}]");
+            if !families.contains(&Family::from_address(vip)) {
+                self.report(&path, "network.vips has no address of this family");
+            } else if network.vips.iter().chain(&network.extra_vips[..n]).any(|other| *other == vip) {
+                self.report(&path, format!("{vip} is a virtual address already"));
+            }
+        }
+        let lists = [("vips", &network.vips), ("extra_vips", &network.extra_vips)];
+        for (key, (n, vip)) in
+            lists.iter().flat_map(|(key, vips)| vips.iter().copied().enumerate().map(move |vip| (key, vip)))
+        {
+            let path = format!("network.{key}[{n}]");
             if let Some(host) = self.platform.hosts.iter().find(|host| host.addresses().any(|ip| ip == vip)) {
                 let message = format!("{vip} is the own address of {}", host.name);
                 self.report_with_hint(&path, message, "choose an address that no machine has");

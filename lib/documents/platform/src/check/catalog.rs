@@ -36,13 +36,13 @@ impl Validator<'_> {
 
     fn check_server_values(&self, path: &str, addon: &Addon) {
         for (key, value) in &addon.values {
-            let (is_valid, expected) = match key.as_str() {
+            let (is_valid, expected) = match addon.value_class(key).map_or("", |_| key.as_str()) {
                 "replicas" => {
                     (value.as_u64().is_some_and(|n| (1..=MAX_REPLICAS).contains(&n)), "a number from 1 to 50")
                 }
-                "storage" | "memory" => (value.as_str().is_some_and(is_quantity), "a size such as 100Gi"),
+                "storage" | "memory" => (crate::catalog::mebibytes(value).is_some(), "a size such as 100Gi"),
                 "storage_class" => (value.is_string(), "the name of a storage class"),
-                "ca_key" if addon.name == "elastic" => (
+                "ca_key" => (
                     value.as_str().is_some_and(|text| text.parse::<fault::SecretRef>().is_ok()),
                     "env:NAME or file:PATH",
                 ),
@@ -97,7 +97,7 @@ impl Validator<'_> {
         let ranges =
             addon.values.get("addresses").and_then(Value::as_array).filter(|ranges| !ranges.is_empty());
         let hosts = self.platform.hosts.iter().flat_map(crate::Host::addresses);
-        let taken: Vec<_> = hosts.chain(self.platform.network.vips.iter().copied()).collect();
+        let taken: Vec<_> = hosts.chain(self.platform.all_vips()).collect();
         for range in ranges.map_or(&[Value::Null][..], Vec::as_slice) {
             match range.as_str().and_then(|range| addresses_within(range, &taken)).as_deref() {
                 None => {
@@ -110,12 +110,6 @@ impl Validator<'_> {
             }
         }
     }
-}
-
-fn is_quantity(text: &str) -> bool {
-    ["Mi", "Gi", "Ti"]
-        .iter()
-        .any(|unit| text.strip_suffix(unit).is_some_and(|number| number.parse::<u32>().is_ok()))
 }
 
 /// Returns those of the addresses that are in a network or in FIRST-LAST; `None` if the range is neither.

@@ -17,6 +17,7 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_schedules();
     validator.check_flag_effects();
     validator.check_certificates_are_used();
+    validator.check_registry_logins();
     for (index, addon) in platform.addons.iter().enumerate().filter(|(_, addon)| addon.is_chart()) {
         validator.check_no_reference(&format!("addons[{index}].values"), &addon.values.clone().into());
     }
@@ -44,7 +45,7 @@ impl Validator<'_> {
                 self.report_with_hint(
                     &path,
                     format!("{name} has more replicas ({replicas}) than there are workers ({workers}); a worker with several {effect}"),
-                    "add workers, or lower values.replicas before the volumes exist",
+                    "add workers, or lower values.replicas before the first run; that of kafka cannot change later",
                 );
             }
             let may_bring_storage =
@@ -74,6 +75,20 @@ impl Validator<'_> {
                 "addons",
                 "metrics-server refuses kubelets with self-signed certificates",
                 hint,
+            );
+        }
+    }
+
+    /// containerd's RELEASES.md plans to remove `registry.configs`, which holds the logins, in 2.4.
+    fn check_registry_logins(&self) {
+        let cluster = &self.platform.cluster;
+        let version = cluster.runtime.iter().flat_map(|runtime| runtime.containerd.split('.'));
+        let version: Vec<u32> = version.map_while(|number| number.parse().ok()).collect();
+        if version[..] >= [2, 4][..] && cluster.registries.values().any(|login| login.user.is_some()) {
+            self.report_with_hint(
+                "cluster.runtime.containerd",
+                "this version may no longer read the logins of cluster.registries",
+                "try a pull on one node first, or give the pods imagePullSecrets",
             );
         }
     }

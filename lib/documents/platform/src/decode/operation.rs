@@ -8,7 +8,7 @@ use yaml::{Field, Value};
 
 use super::services::checked_text;
 use crate::operation::{
-    CniPort, Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, Proxy, TurnCheck,
+    Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, PortRange, Proxy, TurnCheck,
 };
 use crate::{defaults, rules};
 
@@ -135,21 +135,23 @@ pub(super) fn decode_other_cni(field: &Field) -> Option<OtherCni> {
     let mut keys = field.mapping()?;
     let cni = OtherCni {
         addon: keys.optional("addon", rules::dns_label),
-        ports: keys.optional_or("ports", Vec::new(), |f| f.list(cni_port)),
+        ports: keys.optional_or("ports", Vec::new(), |f| f.list(port_range)),
     };
     keys.finish();
     Some(cni)
 }
 
-pub(super) fn cni_port(field: &Field) -> Option<CniPort> {
+pub(super) fn port_range(field: &Field) -> Option<PortRange> {
     let text = field.scalar_text()?;
     let port = text.split_once('/').filter(|(_, protocol)| matches!(*protocol, "tcp" | "udp")).and_then(
-        |(number, protocol)| {
-            Some(CniPort { number: number.parse().ok().filter(|n| *n != 0)?, is_udp: protocol == "udp" })
+        |(ports, protocol)| {
+            let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+            let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+            (1..=last).contains(&first).then_some(PortRange { first, last, is_udp: protocol == "udp" })
         },
     );
     if port.is_none() {
-        field.report("expected a port and its protocol, such as 8472/udp or 4240/tcp");
+        field.report("expected a port and its protocol, such as 8472/udp or 4240/tcp, or a range such as 6800-7300/tcp");
     }
     port
 }

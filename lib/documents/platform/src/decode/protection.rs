@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use yaml::{Field, Value};
 
 use super::decode_allowed_networks;
-use super::operation::cni_port;
+use super::operation::port_range;
 use crate::{Firewall, Hardening, KubeletCertificates, OpenPort, Tls, rules};
 
 pub(super) fn decode_firewall(field: &Field) -> Option<Firewall> {
@@ -24,7 +24,7 @@ fn decode_open_port(field: &Field) -> Option<OpenPort> {
         return None;
     }
     let mut keys = field.mapping()?;
-    let port = keys.required("port", cni_port);
+    let port = keys.required("port", port_range);
     let allow = keys.optional_or("allow", Vec::new(), decode_allowed_networks);
     keys.finish();
     Some(OpenPort { port: port?, allow })

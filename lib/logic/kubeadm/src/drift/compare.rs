@@ -250,6 +250,8 @@ impl NodeChecker<'_> {
         if is_identity && is_certain {
             finding.severity = Severity::Critical;
             finding.fix(fix_hint(Source::Membership));
+        } else if source == Source::Membership && is_certain {
+            finding.fix("the part reconfigure of cluster-up moves the node");
         } else if is_manual && source != Source::Node {
             finding.fix("add it to the documents, or remove it with `kubeadm-reconfigure apply --force`");
         } else {
@@ -272,9 +274,11 @@ fn membership_differences(
             && name == "endpoint"
             && current_value.parse::<std::net::SocketAddr>().is_err()
             && expected.parse::<std::net::SocketAddr>().is_ok();
+        // Under another name, the difference is not critical.
+        let can_move = name == "endpoint" && desired.extra_endpoints.contains(current_value);
         let (current_value, expected_value) = (Some(current_value.clone()), Some(expected.clone()));
         (!is_equal).then(|| Difference {
-            name: name.clone(),
+            name: if can_move { "the virtual address".into() } else { name.clone() },
             current_value,
             expected_value,
             is_certain: !may_be_alias,

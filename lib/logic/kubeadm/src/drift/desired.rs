@@ -27,6 +27,8 @@ pub struct DesiredSettings {
     pub(super) has_patches: bool,
     /// Endpoints that are equivalent to the configured one.
     pub(super) endpoint_aliases: Vec<String>,
+    /// Endpoints that serve too, and from which a node can move to the configured one.
+    pub(super) extra_endpoints: Vec<String>,
     /// All names that a new API server certificate would be issued for.
     pub(super) certificate_names: Vec<String>,
     pub(super) certificates_dir: String,
@@ -174,6 +176,8 @@ impl DesiredSettings {
         }
         let api_names =
             platform.api_hosts_lines().flat_map(|line| line.names).filter(|_| options.endpoint.is_none());
+        let extra_vips =
+            platform.network.extra_vips.iter().filter(|_| platform.network.api_endpoint.is_none());
         Ok(Self {
             operation,
             sections,
@@ -182,6 +186,9 @@ impl DesiredSettings {
             is_complete: true,
             has_patches: init_config["patches"]["directory"].is_string(),
             endpoint_aliases: api_names.map(|name| authority(&name, platform.balanced_port())).collect(),
+            extra_endpoints: extra_vips
+                .map(|vip| authority(&vip.to_string(), platform.balanced_port()))
+                .collect(),
             certificate_names: array_items(&cluster["apiServer"]["certSANs"])
                 .iter()
                 .map(value_text)

@@ -2,14 +2,14 @@
 //!
 //! It leaves forwarded packets to the network plugin, and the tables of other firewalls as they are.
 
+use std::collections::BTreeSet;
+
 use cidr::{Cidr, Family};
-use platform::CniPort;
+use platform::{PortRange, Role};
 
 use super::nft::accept_rules;
 use super::ports::{Protocol, Rule, host_cidrs, pod_cidrs, required_rules};
 use crate::Requirements;
-
-const ZABBIX_AGENT_PORT: u16 = 10050;
 
 /// Conntrack knows no connection from before the table was loaded, nor those that move here with a virtual address.
 /// So for TCP only the first packet is filtered.
@@ -20,21 +20,15 @@ const BASE_RULES: &str = "\t\tiifname lo accept
 ";
 
 /// The firewall of one host.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct HostFirewall {
     rules: Vec<Rule>,
-    /// The node ports of listeners that are limited to networks.
+    /// The node ports that are limited to networks.
     limited_node_ports: Vec<Rule>,
-    service_cidrs: Vec<Cidr>,
-}
-
-fn rule(name: &'static str, CniPort { number, is_udp }: CniPort, source_cidrs: Vec<Cidr>) -> Rule {
-    Rule {
-        name,
-        protocol: if is_udp { Protocol::Udp } else { Protocol::Tcp },
-        ports: Some((number, number)),
-        source_cidrs,
-    }
+    /// The networks and ranges of Services.
+    service_addresses: Vec<String>,
+    /// The TCP ports of haproxy's clients and servers, whose connections are not tracked.
+    pub untracked_ports: BTreeSet<u16>,
 }
 
 impl HostFirewall {
@@ -44,45 +38,54 @@ impl HostFirewall {
     /// Returns `None` if the document has no firewall.
     pub fn new(requirements: &Requirements) -> Option<Self> {
         let platform = requirements.platform;
-        let open_ports = platform.resolved_firewall()?.open;
-        let tcp = |number| CniPort { number, is_udp: false };
+        platform.firewall.as_ref()?;
         let mut rules = required_rules(requirements);
-        rules.extend(
-            [68, 546].map(|number| rule("DHCP client", CniPort { number, is_udp: true }, Vec::new())),
-        );
-        // The agent itself accepts only its server, whose address the document may lack.
-        rules.extend(
-            platform.monitoring.as_ref().map(|_| rule("Zabbix agent", tcp(ZABBIX_AGENT_PORT), Vec::new())),
-        );
-        rules.extend(open_ports.into_iter().map(|open| rule("open", open.port, open.allow)));
-        let mut firewall = Self { rules, limited_node_ports: Vec::new(), service_cidrs: Vec::new() };
+        let dhcp =
+            |port| Rule::new("DHCP client", PortRange { is_udp: true, ..PortRange::tcp(port) }, Vec::new());
+        rules.extend([68, 546].map(dhcp));
+        let mut firewall = Self { rules, ..Self::default() };
+        let listeners = || platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
         if requirements.is_node() {
             let network = &platform.network;
             // With IPv6, a balancer may connect from the virtual address.
-            let vips = network
-                .vips
-                .iter()
-                .filter_map(|vip| Cidr::enclosing(*vip, Family::from_address(*vip).bits()));
+            let vips =
+                platform.all_vips().filter_map(|vip| Cidr::enclosing(vip, Family::from_address(vip).bits()));
             let own = [host_cidrs(platform.hosts.iter()), vips.collect(), pod_cidrs(platform)].concat();
-            let listeners = || platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
+            let mut limit = |name, ports, allowed: &[Cidr]| {
+                firewall.limited_node_ports.push(Rule::new(name, ports, [&own[..], allowed].concat()));
+            };
             let is_limited =
                 |port| listeners().all(|other| other.node_port != port || !other.allow.is_empty());
             for listener in listeners().filter(|listener| is_limited(listener.node_port)) {
-                firewall.limited_node_ports.push(rule(
-                    "listener",
-                    tcp(listener.node_port),
-                    [&own[..], &listener.allow].concat(),
-                ));
+                limit("listener", PortRange::tcp(listener.node_port), &listener.allow);
             }
-            firewall.service_cidrs.extend(network.service_cidr.into_iter().chain(network.service_cidr6));
+            let range = platform.node_port_range();
+            let ports = platform.open_ports().iter().map(|open| open.port);
+            for ports in ports.filter(|ports| range.contains(&ports.first) && range.contains(&ports.last)) {
+                platform.port_limit(ports).into_iter().for_each(|allowed| limit("open", ports, &allowed));
+            }
+            let services = network.service_cidr.into_iter().chain(network.service_cidr6);
+            firewall.service_addresses.extend(services.map(|cidr| cidr.to_string()));
+            let pool =
+                platform.built_in_addon("metallb").map(|addon| addon.value("addresses")).unwrap_or_default();
+            firewall.service_addresses.extend(
+                pool.as_array().into_iter().flatten().filter_map(|range| range.as_str().map(str::to_owned)),
+            );
+        } else if requirements.host.has_role(Role::Lb) {
+            // A node needs conntrack for its Services, and kube-proxy sizes the table. Nothing does on a balancer.
+            let ports =
+                listeners().flat_map(|it| [Some(it.port), Some(it.node_port), it.health_check_node_port]);
+            firewall
+                .untracked_ports
+                .extend(ports.flatten().chain([platform.balanced_port(), platform.network.api_port]));
         }
         Some(firewall)
     }
 
     /// Whether any other machine may reach this port.
-    pub fn is_open(&self, port: CniPort) -> bool {
+    pub fn is_open(&self, port: PortRange) -> bool {
         let mut rules = self.rules.iter().filter(|rule| (rule.protocol == Protocol::Udp) == port.is_udp);
-        rules.any(|rule| rule.ports.is_some_and(|(first, last)| (first..=last).contains(&port.number)))
+        rules.any(|rule| rule.ports.is_some_and(|(first, last)| (first..=last).contains(&port.first)))
     }
 
     /// Returns the script that replaces the table in one transaction.
@@ -91,19 +94,29 @@ impl HostFirewall {
             |rules: &[Rule]| rules.iter().flat_map(|rule| accept_rules(rule, "inet")).collect::<String>();
         let mut input = BASE_RULES.to_owned() + &accepting(&self.rules);
         // With IPVS, the addresses of Services are the host's own.
-        for cidr in &self.service_cidrs {
-            let protocol = if cidr.family() == Family::V4 { "ip" } else { "ip6" };
-            input += &format!("\t\t{protocol} daddr {cidr} accept comment \"Services\"\n");
+        for addresses in &self.service_addresses {
+            let protocol = if addresses.contains(':') { "ip6" } else { "ip" };
+            input += &format!("\t\t{protocol} daddr {addresses} accept comment \"Services\"\n");
         }
         let mut chains =
             format!("\tchain input {{\n\t\ttype filter hook input priority 10; policy drop;\n{input}\t}}\n");
         // kube-proxy translates a node port at priority -100, and the packet then passes no input chain.
-        let ports: Vec<_> = self.limited_node_ports.iter().filter_map(|rule| rule.port_range("-")).collect();
-        if !ports.is_empty() {
+        let dropping = |rule: &Rule| {
+            Some(format!("\t\t{} dport {} drop\n", rule.protocol.name(), rule.port_range("-")?))
+        };
+        let drops: String = self.limited_node_ports.iter().filter_map(dropping).collect();
+        if !drops.is_empty() {
             chains += &format!(
-                "\tchain node_ports {{\n\t\ttype filter hook prerouting priority -110;\n{BASE_RULES}{}\t\ttcp dport {{ {} }} drop\n\t}}\n",
+                "\tchain node_ports {{\n\t\ttype filter hook prerouting priority -110;\n{BASE_RULES}{}{drops}\t}}\n",
                 accepting(&self.limited_node_ports),
-                ports.join(", ")
+            );
+        }
+        let ports = self.untracked_ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+        for hook in ["prerouting", "output"].into_iter().filter(|_| !ports.is_empty()) {
+            let rules =
+                ["dport", "sport"].map(|field| format!("\t\ttcp {field} {{ {ports} }} notrack\n")).concat();
+            chains += &format!(
+                "\tchain untracked_{hook} {{\n\t\ttype filter hook {hook} priority -300;\n{rules}\t}}\n"
             );
         }
         format!(

@@ -3,9 +3,13 @@
 use std::net::IpAddr;
 
 use cidr::{Cidr, Family};
-use platform::{Encap, Host, Platform, Role};
+use platform::{Encap, Host, Platform, PortRange, Role};
 
 use crate::Requirements;
+
+/// The port on which `MetalLB`'s speakers find each other.
+const MEMBERLIST_PORT: u16 = 7946;
+const ZABBIX_AGENT_PORT: u16 = 10050;
 
 /// The IP protocol that a rule matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +43,26 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
+    pub(crate) fn new(name: &'static str, ports: PortRange, source_cidrs: Vec<Cidr>) -> Self {
+        let protocol = if ports.is_udp { Protocol::Udp } else { Protocol::Tcp };
+        Self { name, protocol, ports: Some((ports.first, ports.last)), source_cidrs }
+    }
+
+    /// Limits a port that is open to all to the networks of `firewall.open`. Nodes and pods need no ssh, but all else.
+    fn limit(&mut self, platform: &Platform) {
+        let ports =
+            self.ports.map(|(first, last)| PortRange { first, last, is_udp: self.protocol == Protocol::Udp });
+        let Some(allowed) =
+            ports.filter(|_| self.source_cidrs.is_empty()).and_then(|ports| platform.port_limit(ports))
+        else {
+            return;
+        };
+        self.source_cidrs = allowed;
+        if self.name != "ssh" {
+            self.source_cidrs.extend(platform.network.node_cidrs.iter().copied().chain(pod_cidrs(platform)));
+        }
+    }
+
     /// Returns the sources of one address family; `None` if the rule allows no source of that family.
     pub(crate) fn sources(&self, family: Family) -> Option<Vec<&Cidr>> {
         let sources: Vec<_> = self.source_cidrs.iter().filter(|cidr| cidr.family() == family).collect();
@@ -58,7 +82,7 @@ pub(crate) fn pod_cidrs(platform: &Platform) -> Vec<Cidr> {
 }
 
 /// Returns all inbound traffic that the host needs (kubernetes.io, "Ports and Protocols"; docs.tigera.io,
-/// "Network requirements"). SSH is always allowed, so that administrators are not locked out.
+/// "Network requirements"). Every firewall gets these rules.
 pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     let Requirements { platform, host, .. } = requirements;
     let any_source = Vec::new;
@@ -102,8 +126,11 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
         rules.push(Rule { name: "NodePort", protocol: Protocol::Udp, ports, source_cidrs: any_source() });
         rules.extend(calico_rules(platform));
         for port in platform.cluster.other_cni.iter().flat_map(|cni| &cni.ports) {
-            let protocol = if port.is_udp { Protocol::Udp } else { Protocol::Tcp };
-            rules.push(single_port("pod network", protocol, port.number, node_cidrs()));
+            rules.push(Rule::new("pod network", *port, node_cidrs()));
+        }
+        if platform.built_in_addon("metallb").is_some() {
+            let speakers = |protocol| single_port("MetalLB", protocol, MEMBERLIST_PORT, node_cidrs());
+            rules.extend([Protocol::Tcp, Protocol::Udp].map(speakers));
         }
     }
     if host.has_role(Role::Lb) {
@@ -124,12 +151,23 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
             rules.push(Rule { name: "VRRP", protocol, ports: None, source_cidrs: peers });
         }
     }
+    // The agent itself accepts only its server, whose address the document may lack.
+    if platform.monitoring.is_some() {
+        rules.push(single_port("Zabbix agent", Protocol::Tcp, ZABBIX_AGENT_PORT, any_source()));
+    }
+    rules.iter_mut().for_each(|rule| rule.limit(platform));
+    rules.extend(platform.open_ports().iter().map(|open| Rule::new("open", open.port, open.allow.clone())));
     rules
 }
 
 fn calico_rules(platform: &Platform) -> Vec<Rule> {
     let Some(cni) = &platform.cluster.cni else { return Vec::new() };
-    let node_cidrs = || platform.network.node_cidrs.clone();
+    // Calico's nodes talk from the addresses that it detects.
+    let detected = cni.autodetect.strip_prefix("cidr=").unwrap_or_default().split(',');
+    let mut sources = platform.network.node_cidrs.clone();
+    let others = detected.filter_map(|cidr| cidr.parse().ok());
+    sources.extend(others.filter(|cidr| !platform.network.node_cidrs.contains(cidr)));
+    let node_cidrs = || sources.clone();
     let single_port = |name, proto, port| Rule {
         name,
         protocol: proto,

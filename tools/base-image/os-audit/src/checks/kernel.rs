@@ -94,6 +94,11 @@ pub(super) fn check_module(name: &str, is_required: bool, facts: &Facts) -> Resu
     Ok(with_location(outcome).with_remedy(Remedy::Module { name: name.to_owned() }))
 }
 
+/// Whether modprobe is told not to load the module.
+pub(super) fn is_blocked(name: &str, facts: &Facts) -> bool {
+    find_module_block(facts.system, name).is_ok_and(|line| line.is_some())
+}
+
 /// Returns the path of a `modules.builtin` file that lists the module.
 fn find_builtin_list(name: &str, facts: &Facts) -> Result<Option<String>, String> {
     let suffix = format!("/{}.ko", normalize_module_name(name));

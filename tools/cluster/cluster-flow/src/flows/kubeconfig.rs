@@ -1,4 +1,4 @@
-//! cluster-kubeconfig: issues a short-lived kubeconfig for a person.
+//! cluster-kubeconfig: issues a short-lived kubeconfig for a person, and lists and withdraws access.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,17 +9,36 @@ use crate::hosts::Hosts;
 use crate::local::check_writable;
 use crate::options::{MINUTES_PER_DAY, parse_minutes};
 use crate::part::Part;
-use crate::remote::Remote;
+use crate::remote::{Arg, Remote};
 use crate::run::{Outcome, Run, Verb};
 
 const MAX_VALIDITY_DAYS: u64 = 30;
 
+const ISSUING_OPTIONS: [&str; 7] = ["user", "out", "group", "minutes", "role", "namespace", "force"];
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ISSUING_OPTIONS)]
+    list: bool,
+    #[arg(long, conflicts_with_all = ISSUING_OPTIONS, conflicts_with = "list")]
+    withdraw: Option<String>,
+    #[arg(long, required_unless_present_any = ["list", "withdraw"])]
+    user: Option<String>,
+    #[arg(long, required_unless_present_any = ["list", "withdraw"])]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    terms: Terms,
+}
+
+/// A request for a kubeconfig.
+struct Request {
     user: String,
-    #[arg(long)]
     out: PathBuf,
+    terms: Terms,
+}
+
+#[derive(clap::Args)]
+struct Terms {
     #[arg(long)]
     group: Vec<String>,
     #[arg(long = "valid-for", default_value = "8h", value_parser = parse_minutes)]
@@ -32,15 +51,35 @@ pub(super) struct Args {
     force: bool,
 }
 
-pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
-    args.validate(run).map_err(|reason| Error::invalid("", reason))?;
-    check_writable(&args.out)?;
-    run.run_parts(&mut args, &[&Issue])
+pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
+    if let Some((user, out)) = args.user.zip(args.out) {
+        let mut request = Request { user, out, terms: args.terms };
+        request.validate(run).map_err(|reason| Error::invalid("", reason))?;
+        check_writable(&request.out)?;
+        return run.run_parts(&mut request, &[&Issue]);
+    }
+    let verb = if run.is_plan() { Verb::Plan } else { Verb::Apply };
+    let command = args.withdraw.map_or(Remote::standalone_step("access"), |user| {
+        Remote::standalone_step("withdraw").arg(verb).arg("--").arg(Arg::literal(&user)).tolerating_findings()
+    });
+    let host = find_issuer(run)?;
+    run.step(&host, &command)
 }
 
-impl Args {
+/// Returns the first control plane that reaches the API.
+fn find_issuer(run: &mut Run) -> Outcome<Hosts> {
+    for (_, host) in run.usable_control_planes()?.one_by_one() {
+        match run.result_of(&host, &Remote::kubectl(&["get", "--raw", "/readyz"]))?.into_output() {
+            Ok(_) => return Ok(host),
+            Err(message) => run.report.message(message),
+        }
+    }
+    run.refuse(3, "no control plane reaches the API")
+}
+
+impl Request {
     fn subjects(&self) -> impl Iterator<Item = &String> {
-        [&self.user].into_iter().chain(&self.group)
+        [&self.user].into_iter().chain(&self.terms.group)
     }
 
     fn header(&self, run: &Run) -> String {
@@ -60,16 +99,18 @@ impl Args {
         let is_forbidden = |name: &&String| {
             name.starts_with('-') || name.contains(|c: char| c.is_control() || ",\"{}/%".contains(c))
         };
-        if let Some(name) = self.subjects().chain(&self.role).chain(&self.namespace).find(is_forbidden) {
+        if let Some(name) =
+            self.subjects().chain(&self.terms.role).chain(&self.terms.namespace).find(is_forbidden)
+        {
             return Err(format!("a name may not start with - or contain any of , \" {{ }} / %: {name}"));
         }
-        if self.minutes > MAX_VALIDITY_DAYS * MINUTES_PER_DAY {
+        if self.terms.minutes > MAX_VALIDITY_DAYS * MINUTES_PER_DAY {
             return Err(format!(
                 "--valid-for is at most {MAX_VALIDITY_DAYS}d, since a certificate cannot be revoked"
             ));
         }
         let is_other = |text: Vec<u8>| !text.is_empty() && !text.starts_with(self.header(run).as_bytes());
-        if !self.force && self.out.is_file() && fs::read(&self.out).map_or(true, is_other) {
+        if !self.terms.force && self.out.is_file() && fs::read(&self.out).map_or(true, is_other) {
             return Err(format!(
                 "{} holds another kubeconfig; choose another file, or use --force",
                 self.out.display()
@@ -79,7 +120,8 @@ impl Args {
     }
 
     fn bind(&self, run: &mut Run, issuer: &Hosts, verb: Verb) -> Outcome {
-        let [role, namespace] = [&self.role, &self.namespace].map(|name| name.as_deref().unwrap_or_default());
+        let [role, namespace] =
+            [&self.terms.role, &self.terms.namespace].map(|name| name.as_deref().unwrap_or_default());
         run.step(
             issuer,
             &Remote::standalone_step("bind").arg(verb).args([&run.cluster(), &self.user, role, namespace]),
@@ -89,7 +131,7 @@ impl Args {
 
 struct Issue;
 
-impl Part<Args> for Issue {
+impl Part<Request> for Issue {
     /// The first control plane that reaches the API.
     type Checked = Hosts;
 
@@ -97,29 +139,24 @@ impl Part<Args> for Issue {
         ""
     }
 
-    fn hosts(&self, run: &Run, _: &Args) -> Hosts {
+    fn hosts(&self, run: &Run, _: &Request) -> Hosts {
         run.selected().control_planes()
     }
 
-    fn preflight(&self, run: &mut Run, _: &mut Args, _: &Hosts) -> Outcome<Hosts> {
-        for (_, host) in run.usable_control_planes()?.one_by_one() {
-            match run.result_of(&host, &Remote::kubectl(&["get", "--raw", "/readyz"]))?.into_output() {
-                Ok(_) => return Ok(host),
-                Err(message) => run.report.message(message),
-            }
-        }
-        run.refuse(3, "no control plane reaches the API")
+    fn preflight(&self, run: &mut Run, _: &mut Request, _: &Hosts) -> Outcome<Hosts> {
+        find_issuer(run)
     }
 
-    fn plan(&self, run: &mut Run, args: &mut Args, _: &Hosts, issuer: Hosts) -> Outcome {
+    fn plan(&self, run: &mut Run, args: &mut Request, _: &Hosts, issuer: Hosts) -> Outcome {
         args.bind(run, &issuer, Verb::Plan)?;
         run.save_file(None, &args.user, &args.out, None)
     }
 
-    fn apply(&self, run: &mut Run, args: &mut Args, _: &Hosts, issuer: Hosts) -> Outcome {
+    fn apply(&self, run: &mut Run, args: &mut Request, _: &Hosts, issuer: Hosts) -> Outcome {
         args.bind(run, &issuer, Verb::Apply)?;
-        let command =
-            Remote::standalone_step("issue").arg(format!("{}m", args.minutes)).args(args.subjects().cloned());
+        let command = Remote::standalone_step("issue")
+            .arg(format!("{}m", args.terms.minutes))
+            .args(args.subjects().cloned());
         let result = run.result_of(&issuer, &command)?;
         let status = if result.is_negative() { 1 } else { 3 };
         let kubeconfig = result.into_output().or_else(|message| run.refuse(status, message))?;

@@ -7,6 +7,7 @@ mod reboot;
 mod renew;
 mod reset;
 mod restore;
+mod rotation;
 mod up;
 
 use std::rc::Rc;

@@ -1,11 +1,13 @@
-//! cluster-renew: repairs expired certificates at once, and renews the others in a roll.
+//! cluster-renew: repairs expired certificates at once, and renews the others in a roll. With a control plane down, the
+//! roll's guard would refuse, so the nodes are renewed in turn without it, and etcd is not restarted.
 
 use records::{Severity, Status};
 
 use crate::hosts::{Host, Hosts};
+use crate::options::{DrainArgs, flag, usage_error};
 use crate::part::{Part, Parts};
 use crate::remote::{Arg, Remote};
-use crate::reply::{Outline, Reply};
+use crate::reply::{HostFinding, Outline, Reply};
 use crate::roll::Roll;
 use crate::run::{Outcome, Run, Verb};
 use crate::verification::Traffic;
@@ -16,6 +18,10 @@ const PARTS: &Parts<Renewal> = &[&Repair, &Renew, &Verify, &Traffic];
 pub(super) struct Args {
     #[arg(long, value_parser = parse_time)]
     within: Option<String>,
+    #[arg(long, conflicts_with = "within")]
+    rotate_ca: bool,
+    #[command(flatten)]
+    drain: DrainArgs,
 }
 
 fn parse_time(time: &str) -> Result<String, &'static str> {
@@ -27,19 +33,48 @@ struct Renewal {
     within: Option<String>,
     /// The plan for the certificates that have expired.
     expired: Reply,
+    /// Whether a control plane is down.
+    is_degraded: bool,
 }
 
-pub(super) fn run(run: &mut Run, Args { within }: Args) -> Outcome {
+pub(super) fn run(run: &mut Run, Args { within, rotate_ca, drain }: Args) -> Outcome {
+    if rotate_ca {
+        run.roll_options.extend(drain.to_words());
+        return super::rotation::run(run);
+    } else if !drain.to_words().is_empty() {
+        return Err(usage_error(&run.flow, "only --rotate-ca drains nodes").into());
+    }
     run.give_notice("renew all certificates, and restart the control planes and kubelets of")?;
     run.announce_preflight("check", PARTS);
+    log_in(run)?;
+    if run.has_remains_of("rotation") {
+        return run.refuse(1, "a rotation of the CA is unfinished; run this with --rotate-ca");
+    }
+    let planes = run.hosts().control_planes();
+    let is_degraded = planes.len() < run.inventory.control_planes().len();
+    if is_degraded && planes.joined().len() < 2 && !run.options.allow_downtime && !run.is_plan() {
+        return run.refuse(1, "no other API server would serve meanwhile; add --allow-downtime");
+    }
+    let expired = run.query(&run.selected().joined(), &repair_command(Verb::Plan))?;
+    run.run_parts(&mut Renewal { within, expired, is_degraded }, PARTS)
+}
+
+pub(super) fn log_in(run: &mut Run) -> Outcome {
     run.log_in_and_lock()?;
     run.report_missing()?;
     if !run.is_running() {
         return run.refuse(1, "no control plane has joined a cluster");
     }
-    run.check_authorities(&run.hosts().filter(Host::takes_part))?;
-    let expired = run.query(&run.selected().joined(), &repair_command(Verb::Plan))?;
-    run.run_parts(&mut Renewal { within, expired }, PARTS)
+    run.check_authorities(&run.hosts().filter(Host::takes_part))
+}
+
+/// Returns a local file with a new client certificate for a host's kubelet.
+pub(super) fn issue_credentials(run: &mut Run, host: &str, node: &str) -> Outcome<String> {
+    let issue = Remote::command("kubeadm-renew", "issue")
+        .args(["--for", host])
+        .arg(Arg::literal(&format!("--node-name={node}")));
+    let credentials = run.output(&run.seed(), &issue.for_host())?;
+    Ok(run.work.write("kubelet.pem", credentials)?)
 }
 
 fn repair_command(verb: Verb) -> Remote {
@@ -50,10 +85,18 @@ impl Renewal {
     fn command(&self, verb: Verb) -> Remote {
         Remote::command("kubeadm-renew", verb)
             .args(self.within.iter().flat_map(|time| ["--within", time]))
+            .args(flag("keep-etcd", self.is_degraded))
             .for_host()
     }
 
     fn roll(&self, run: &mut Run, hosts: &Hosts, verb: Verb) -> Outcome {
+        if self.is_degraded {
+            let in_turn: &[_] = if verb == Verb::Apply { &["--serial", "1", "--max-fail", "0"] } else { &[] };
+            let command = self.command(verb).timeout("20m").fan_options(in_turn);
+            return [hosts.control_planes(), hosts.workers()]
+                .iter()
+                .try_for_each(|hosts| run.step(hosts, &command));
+        }
         let mut roll = Roll::new("renew", self.command(Verb::Apply));
         if self.within.is_some() {
             roll = roll.options(&["--check", &run.check_line(&self.command(Verb::Plan))]);
@@ -109,15 +152,9 @@ impl Part<Renewal> for Repair {
         let others = hosts.without(&hosts.named(locked_out.iter().map(|kubelet| kubelet.host.as_str())));
         run.step(&others, &repair_command(Verb::Apply))?;
         for LockedOut { host, node } in &locked_out {
-            let issue = Remote::command("kubeadm-renew", "issue")
-                .args(["--for", host])
-                .arg(Arg::literal(&format!("--node-name={node}")));
-            let credentials = run.output(&run.seed(), &issue.for_host())?;
+            let credentials = issue_credentials(run, host, node)?;
             let command = repair_command(Verb::Apply).args(["--kubelet-credentials", "-"]);
-            run.step(
-                &hosts.named([host.as_str()]),
-                &command.stdin(run.work.write("kubelet.pem", credentials)?),
-            )?;
+            run.step(&hosts.named([host.as_str()]), &command.stdin(credentials))?;
         }
         Ok(())
     }
@@ -147,7 +184,7 @@ impl Part<Renewal> for Renew {
     fn plan(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts, records: Vec<String>) -> Outcome {
         let may_be_down = !renewal.expired_hosts(run).is_empty();
         // Otherwise the roll's check prints them.
-        if renewal.within.is_none() || may_be_down {
+        if (renewal.within.is_none() && !renewal.is_degraded) || may_be_down {
             run.report.lines(records);
             run.findings.is_unresolved = true;
         }
@@ -198,6 +235,12 @@ impl Part<Renewal> for Verify {
                 .any(|name| finding.target.ends_with(name));
             finding.status != Status::NotApplicable && !(finding.status == Status::Warn && is_rotated)
         });
+        let is_of_kept_etcd = |finding: &mut HostFinding| {
+            renewal.is_degraded && finding.check == "not-restarted" && finding.target.contains("/etcd/")
+        };
+        if findings.extract_if(.., is_of_kept_etcd).count() > 0 {
+            run.report.message("etcd is not restarted while a member is down; the next run with all control planes does that");
+        }
         run.report_unresolved(&findings);
         Ok(())
     }

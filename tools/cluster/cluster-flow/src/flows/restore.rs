@@ -10,29 +10,30 @@ use cluster_records::StoredBackup;
 use serde::Deserialize;
 
 use super::backup::Verification;
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
 use crate::options::{flag, option};
-use crate::part::{Part, Parts};
+use crate::part::{Parts, Phase};
 use crate::remote::{Arg, HostFile, Remote};
 use crate::reply::{Outline, Reply};
 use crate::roll::Roll;
 use crate::run::{Outcome, Run, Stop};
 
+/// One preflight and plan, [`Restore::check`], covers all phases.
 const PARTS: &Parts<Restore> = &[
     &Phase {
         name: "prepare",
         hosts: Hosts::control_planes,
-        work: |run, restore, hosts| restore.reach(run, hosts, "prepared"),
+        work: |run, restore: &Restore, hosts| restore.reach(run, hosts, "prepared"),
     },
     &Phase {
         name: "stop",
         hosts: Hosts::control_planes,
-        work: |run, restore, hosts| restore.reach(run, hosts, "stopped"),
+        work: |run, restore: &Restore, hosts| restore.reach(run, hosts, "stopped"),
     },
     &Phase {
         name: "start",
         hosts: Hosts::control_planes,
-        work: |run, restore, hosts| restore.reach(run, hosts, "started"),
+        work: |run, restore: &Restore, hosts| restore.reach(run, hosts, "started"),
     },
     &Phase { name: "kubelets", hosts: |hosts| hosts.joined().workers(), work: restart_kubelets },
     &Phase { name: "verify", hosts: Hosts::control_planes, work: finish },
@@ -53,6 +54,8 @@ pub(super) struct Args {
     etcdutl: Option<String>,
     #[arg(long)]
     force: bool,
+    #[arg(long, conflicts_with_all = ["force", "etcdutl"])]
+    test: bool,
 }
 
 #[derive(Deserialize)]
@@ -80,6 +83,9 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     // The restore depends on no balancer.
     run.inventory.iter_mut().for_each(|host| host.is_selected &= host.is_node());
     super::require_control_plane(run)?;
+    if args.test {
+        return test(run, &args.from);
+    }
     run.announce_preflight("check", PARTS);
     run.log_in_and_lock()?;
     run.report_missing()?;
@@ -96,6 +102,17 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     });
     run.findings.is_unresolved |= !remaining.is_empty();
     run.report.lines(remaining);
+    Ok(())
+}
+
+/// Restores the backup into a scratch etcd on one control plane. That changes nothing, so it needs no lock.
+fn test(run: &mut Run, path: &str) -> Outcome {
+    let planes = run.usable_control_planes()?;
+    let host = planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
+    send_backup(run, &host, path)?;
+    let findings = run.query(&host, &kubeadm_restore(run, "test"))?.findings()?;
+    run.findings.is_unresolved |= findings.iter().any(|finding| finding.is_failing());
+    run.report.records(&findings);
     Ok(())
 }
 
@@ -224,39 +241,4 @@ fn finish(run: &mut Run, restore: &Restore, hosts: &Hosts) -> Outcome {
         }
     }
     restore.reach(run, hosts, "finished")
-}
-
-/// A phase that all hosts finish before the next begins. One preflight and plan, [`Restore::check`], covers all phases.
-struct Phase {
-    name: &'static str,
-    hosts: fn(&Hosts) -> Hosts,
-    work: fn(&mut Run, &Restore, &Hosts) -> Outcome,
-}
-
-impl Part<Restore> for Phase {
-    type Checked = ();
-
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn is_needed(&self, run: &Run) -> bool {
-        !run.is_plan()
-    }
-
-    fn hosts(&self, run: &Run, _: &Restore) -> Hosts {
-        (self.hosts)(&run.selected())
-    }
-
-    fn preflight(&self, _: &mut Run, _: &mut Restore, _: &Hosts) -> Outcome {
-        Ok(())
-    }
-
-    fn plan(&self, _: &mut Run, _: &mut Restore, _: &Hosts, (): ()) -> Outcome {
-        Ok(())
-    }
-
-    fn apply(&self, run: &mut Run, restore: &mut Restore, hosts: &Hosts, (): ()) -> Outcome {
-        (self.work)(run, restore, hosts)
-    }
 }

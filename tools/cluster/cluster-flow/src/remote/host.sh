@@ -21,9 +21,9 @@ machine() {
 }
 
 # state plan [VIP…]: prints whether this host has joined, the CA that it trusts, the optional parts that were applied to
-# it, the virtual addresses that it holds, and its machine.
+# it, the virtual addresses that it holds, the endpoint at which it reaches the API, and its machine.
 state() {
-  local joined=false roll=false journal=$STATE/node-roll/journal.json ca="" name sections="" vip vips=""
+  local joined=false roll=false journal=$STATE/node-roll/journal.json ca="" name sections="" vip vips="" endpoint
   [ ! -e /etc/kubernetes/kubelet.conf ] || [ -e $STATE/kubeadm/init ] || [ -e $STATE/kubeadm/join ] || joined=true
   [ ! -r /etc/kubernetes/pki/ca.crt ] || ca=$(base64 -w0 /etc/kubernetes/pki/ca.crt)
   [ ! -e $journal ] || grep -q '"is_finished": *true' $journal || roll=true
@@ -31,13 +31,19 @@ state() {
   [ ! -e /etc/bareplane/agents/backup.json ] || sections+=" offsite"
   [ ! -e /etc/bareplane/firewall.nft ] || sections+=" firewall"
   [ ! -e $STATE/node-groups ] || sections+=" groups"
+  [ ! -e $STATE/renew/rotation.json ] || sections+=" rotation"
   for name in "$STATE"/addons/*; do
     case ${name##*/} in image-updates) sections+=" updates" ;; bareplane-logs) sections+=" logging" ;; *) sections+=" addons" ;; esac
   done
   for vip in "${@:2}"; do [ -z "$(ip -o address show to "$vip" 2>/dev/null)" ] || vips+=,\"$vip\"; done
-  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s],"machine":%s}\n' \
-    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}" "$(machine)"
+  # The kubelet of a control plane may use its own API server.
+  endpoint=$(sed -n '/^ *server: https:/{s|.*//||p;q}' /etc/kubernetes/{admin,kubelet}.conf 2>/dev/null || true)
+  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s],"endpoint":"%s","machine":%s}\n' \
+    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}" "${endpoint//[^][:alnum:].:[-]/}" "$(machine)"
 }
+
+# show FILE: prints the file, if it exists.
+show() { [ ! -e "$1" ] || cat "$1"; }
 
 # is_in_use ID: whether a process names the run's directory. A step continues when its run is interrupted.
 # shellcheck disable=SC2062 # the pattern comes from standard input

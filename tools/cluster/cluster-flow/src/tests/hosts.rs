@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster_records::rotation::{CREDENTIALS_FILE, KEYS_FILE};
 use platform::Platform;
 use serde_json::{Value, json};
 
@@ -12,6 +13,7 @@ const API_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 pub(super) const CA: &str = "/etc/kubernetes/pki/ca.crt";
 const KEYS: &str = "/etc/kubernetes/pki/encryption.yaml";
 const CREDENTIALS: &str = "/var/lib/bareplane/kubeadm/credentials.json";
+const ROTATION_PHASES: [&str; 7] = ["", "trust", "pods", "sign", "kubelet", "distrust", "objects"];
 const RESTORE_PHASES: [&str; 5] = ["", "prepared", "stopped", "started", "finished"];
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +21,14 @@ pub(super) struct Host {
     pub(super) files: BTreeMap<String, String>,
     /// The set-up commands that have been applied.
     pub(super) applied: BTreeSet<String>,
+    /// The part of the document that each of them has seen last.
+    pub(super) views: BTreeMap<String, Value>,
+    /// The addresses and roles with which the node has joined.
+    identity: Value,
+    /// Where the node reaches the API.
+    pub(super) endpoint: String,
+    /// The number of a rotation, and an index of `ROTATION_PHASES`.
+    pub(super) rotation: (usize, usize),
     /// The versions; `None` before the node has joined.
     pub(super) kubelet: Option<String>,
     pub(super) api_server: Option<String>,
@@ -31,6 +41,14 @@ pub(super) struct Host {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Cluster {
     pub(super) hosts: BTreeMap<String, Host>,
+    /// The settings that it has had since its creation, by the name of their flag.
+    identity: Value,
+    /// The namespace and the manifest or values of each add-on.
+    pub(super) addons: BTreeMap<String, (String, String)>,
+    /// The add-ons whose claim `data` exists.
+    pub(super) claims: BTreeSet<String>,
+    /// The number of rotations of the CA that have started.
+    pub(super) rotations: usize,
     /// The settings in the `ConfigMaps`.
     pub(super) settings: String,
     /// The keys with which stored Secrets are encrypted.
@@ -79,7 +97,51 @@ pub(super) fn option<'a>(words: &[&'a str], name: &str) -> Option<&'a str> {
 }
 
 pub(super) fn settings_of(platform: &Platform) -> String {
-    json!(platform.cluster.max_pods).to_string()
+    let cluster = &platform.cluster;
+    let servers = json!([
+        cluster.api_server,
+        cluster.controller_manager,
+        cluster.scheduler,
+        cluster.etcd,
+        cluster.kubelet
+    ]);
+    json!([
+        cluster.max_pods,
+        servers,
+        cluster.audit,
+        cluster.oidc,
+        platform.network.vips,
+        platform.network.extra_vips
+    ])
+    .to_string()
+}
+
+fn identity_of(platform: &Platform) -> Value {
+    let network = &platform.network;
+    json!({"--cluster-name": platform.cluster.name, "--secure-port": network.api_port, "--cluster-cidr": [network.pod_cidr, network.pod_cidr6],
+        "--service-cluster-ip-range": [network.service_cidr, network.service_cidr6],
+        "--node-cidr-mask-size": [network.node_mask, network.pod_cidr6.map(|_| network.node_mask6)], "clusterDomain": network.dns_domain})
+}
+
+/// Returns the endpoints that serve the API; the nodes are to use the first.
+fn endpoints_of(platform: &Platform) -> Vec<String> {
+    let virtual_ones = platform.all_vips().map(|vip| format!("{vip}:{}", platform.balanced_port()));
+    platform.network.api_endpoint.clone().into_iter().chain(virtual_ones).collect()
+}
+
+/// Returns what a set-up command reads of the document.
+fn view_of(command: &str, platform: &Platform) -> Value {
+    let addresses: Vec<_> = platform.hosts.iter().map(|host| json!([host.name, host.ip, host.ip6])).collect();
+    match command {
+        "hosts-render" => json!([addresses, platform.network]),
+        "node-prep" => {
+            json!([platform.network, platform.cluster.swap, platform.defaults.selinux, platform.firewall])
+        }
+        "balancer" => json!([addresses, endpoints_of(platform), platform.load_balancing]),
+        "firewall" => json!(platform.firewall),
+        "backup-timer" => json!(platform.cluster.backup),
+        _ => Value::Null,
+    }
 }
 
 pub(super) fn key_of(platform: &Platform) -> String {
@@ -99,9 +161,19 @@ impl Call<'_> {
         self.platform().cluster.kubernetes.clone()
     }
 
+    fn identity(&self) -> Value {
+        let host = self.platform().hosts.iter().find(|host| host.name == self.host).unwrap();
+        json!([
+            host.ip,
+            host.ip6,
+            host.has_role(platform::Role::ControlPlane),
+            host.has_role(platform::Role::Worker)
+        ])
+    }
+
     /// Plans or makes a change, if it is due.
     fn converge(&self, is_due: bool, path: &str, apply: impl FnOnce()) -> Response {
-        if !is_due || self.words[1] == "plan" {
+        if !is_due || matches!(self.words, [_, "plan", ..] | [_, "rotate", "plan", ..]) {
             return Response::pending(is_due.then(|| change(self.host, path)));
         }
         apply();
@@ -132,21 +204,81 @@ impl Cluster {
         self.control_planes().filter_map(|host| host.api_server.clone()).collect()
     }
 
+    /// Only the flow stands between an impossible change and most commands.
+    fn assert_possible(&self, call: &Call) {
+        let Some(platform) =
+            call.platform.filter(|_| call.words.get(1) == Some(&"apply") && !self.identity.is_null())
+        else {
+            return;
+        };
+        assert_eq!(self.identity, identity_of(platform), "{:?} on {}", call.words, call.host);
+        for node in platform
+            .hosts
+            .iter()
+            .filter_map(|host| self.hosts.get(&host.name))
+            .filter(|host| host.kubelet.is_some())
+        {
+            assert!(
+                endpoints_of(platform).contains(&node.endpoint),
+                "{:?} drops {}",
+                call.words,
+                node.endpoint
+            );
+        }
+    }
+
+    /// Returns the findings of kubeadm-init or kubeadm-join on a node that has joined.
+    fn compare(&self, call: &Call, tool: &str) -> Response {
+        let (host, platform) = (&self.hosts[call.host], call.platform());
+        let differs = |setting: &str, severity| {
+            let mut finding = finding(call.host, tool, "kubelet-config", severity);
+            finding["why"] = format!("{setting} has another value").into();
+            finding
+        };
+        let wanted = identity_of(platform);
+        let mut findings: Vec<_> = (wanted.as_object().into_iter().flatten())
+            .filter(|(flag, value)| call.is_control_plane() && self.identity[flag] != **value)
+            .map(|(flag, _)| {
+                differs(
+                    flag,
+                    if flag.contains("mask") || flag == "clusterDomain" { "high" } else { "critical" },
+                )
+            })
+            .collect();
+        let has_endpoint = platform
+            .network
+            .api_endpoint
+            .as_ref()
+            .map_or_else(|| endpoints_of(platform).contains(&host.endpoint), |own| *own == host.endpoint);
+        findings.extend(
+            (host.identity != call.identity() || !has_endpoint).then(|| differs("endpoint", "critical")),
+        );
+        findings.extend((host.settings != settings_of(platform)).then(|| differs("maxPods", "high")));
+        Response::pending(findings)
+    }
+
     pub(super) fn execute(&mut self, call: &Call) -> Response {
+        self.assert_possible(call);
         let host = self.host(call.host);
         match call.words {
             [
                 name @ ("hosts-render" | "repo-setup" | "node-prep" | "runtime-config" | "containerd"
-                | "programs" | "packages" | "balancer" | "backup-timer"),
+                | "programs" | "packages" | "balancer" | "backup-timer" | "firewall"),
                 ..,
             ] => {
                 assert!(
                     call.words[..2] != ["balancer", "apply"] || host.files.contains_key(CA),
                     "haproxy lacks the CA"
                 );
-                call.converge(!host.applied.contains(*name), name, || {
-                    host.applied.insert((*name).to_owned());
-                })
+                let view = call.platform.map(|platform| view_of(name, platform)).unwrap_or_default();
+                call.converge(
+                    !host.applied.contains(*name) || host.views.get(*name) != Some(&view),
+                    name,
+                    || {
+                        host.views.insert((*name).to_owned(), view.clone());
+                        host.applied.insert((*name).to_owned());
+                    },
+                )
             }
             ["ca", ..] => call.converge(!host.files.contains_key(CA), CA, || {
                 host.files.insert(CA.into(), "Y2E=".into());
@@ -158,14 +290,16 @@ impl Cluster {
                 )
             }
             [tool @ ("kubeadm-init" | "kubeadm-join"), "plan", ..] if host.kubelet.is_some() => {
-                let differs = host.settings != settings_of(call.platform());
-                Response::pending(differs.then(|| finding(call.host, tool, "kubelet-config", "high")))
+                self.compare(call, tool)
             }
             ["kubeadm-init" | "join", ..] | ["kubeadm-join", "plan", ..] => {
                 call.converge(true, API_MANIFEST, || self.join(call))
             }
             ["kubeadm-upgrade", "plan" | "apply", ..] => self.upgrade(call),
             ["kubeadm-reconfigure", ..] => self.reconfigure(call),
+            ["kubeadm-renew", "new-ca" | "issue" | "rotate", ..] | ["balancer-ca", ..] => self.rotate(call),
+            ["addon", _, "install" | "remove", ..] => self.converge_addon(call),
+            ["kubectl", ..] => self.get(call.words),
             ["kubeadm-renew", ..] => {
                 call.converge(!call.words.contains(&"--only-expired"), API_MANIFEST, || host.renewals += 1)
             }
@@ -188,11 +322,11 @@ impl Cluster {
             ["rm", .., path] => host.files.remove(*path).map(|_| Response::default()).unwrap_or_default(),
             [
                 "kubeadm-join" | "kubeadm-upgrade" | "sources" | "cluster-verify" | "cert-expiry"
-                | "spread-dns" | "manifest" | "addon" | "kubectl" | "systemctl" | "node-replace" | "reset"
-                | "pod-security" | "firewall" | "confirm" | "rollback",
+                | "spread-dns" | "manifest" | "addon" | "systemctl" | "node-replace" | "reset"
+                | "systemd-analyze" | "true" | "pod-security" | "confirm" | "rollback",
                 ..,
             ]
-            | ["sh", "-c", _]
+            | ["sh" | "bash", "-c", _]
             | ["env", _, "version"] => Response::default(),
             words => panic!("no simulation of {words:?}"),
         }
@@ -202,7 +336,7 @@ impl Cluster {
         assert!(self.hosts.values().any(|host| host.applied.contains("balancer")), "the API has no balancer");
         if call.words[0] == "kubeadm-init" {
             assert_eq!(self.control_planes().count(), 0, "a second cluster is created");
-            self.settings = settings_of(call.platform());
+            (self.settings, self.identity) = (settings_of(call.platform()), identity_of(call.platform()));
             let credentials = json!({"token": "the-token", "certificate_key": CERTIFICATE_KEY}).to_string();
             self.host(call.host)
                 .files
@@ -220,6 +354,7 @@ impl Cluster {
         );
         assert!(host.kubelet.is_none(), "it joins twice");
         (host.kubelet, host.settings) = (Some(call.version()), settings);
+        (host.identity, host.endpoint) = (call.identity(), endpoints_of(call.platform()).remove(0));
         host.api_server = call.is_control_plane().then(|| call.version());
         self.write_secrets();
     }
@@ -249,7 +384,11 @@ impl Cluster {
                 host.api_server = Some(wanted);
             }),
             Some(_) => call.converge(is_kubelet_due, "/usr/bin/kubelet", || {
-                assert!(api_versions.iter().eq([&wanted]), "a kubelet is ahead of an API server");
+                // The skew policy counts minor versions.
+                assert!(
+                    api_versions.iter().all(|version| version[..4] == wanted[..4]),
+                    "a kubelet is ahead of an API server"
+                );
                 host.kubelet = Some(wanted);
             }),
             None => {
@@ -287,7 +426,9 @@ impl Cluster {
                 call.converge(is_due, API_MANIFEST, || _ = host.files.insert(KEYS.into(), call.stdin.into()));
         } else {
             let wanted = settings_of(call.platform());
-            response = call.converge(host.settings != wanted, API_MANIFEST, || host.settings = wanted);
+            response = call.converge(host.settings != wanted, API_MANIFEST, || {
+                (host.settings, host.endpoint) = (wanted, endpoints_of(call.platform()).remove(0));
+            });
             if call.is_control_plane()
                 && host.keys() != [key_of(call.platform())]
                 && !call.words.contains(&"--ignore-findings")
@@ -298,6 +439,87 @@ impl Cluster {
             }
         }
         self.write_secrets();
+        response
+    }
+
+    fn converge_addon(&mut self, call: &Call) -> Response {
+        let [action, name, namespace] = [2, 3, 4].map(|index| call.words[index].to_owned());
+        let is_its_file = |path: &&String| {
+            ["yaml", "values"].iter().any(|kind| path.ends_with(&format!("/addons/{name}.{kind}")))
+        };
+        let files = &self.hosts[call.host].files;
+        let content = files.keys().find(is_its_file).map(|path| files[path].clone()).unwrap_or_default();
+        let wanted = (action == "install").then_some((namespace, content));
+        call.converge(self.addons.get(&name) != wanted.as_ref(), &name.clone(), || {
+            let former = self.addons.remove(&name);
+            let Some(wanted) = wanted else {
+                self.claims.retain(|addon| {
+                    *addon != name
+                        || option(call.words, "--delete-data") != Some("persistentvolumeclaim/data")
+                });
+                return;
+            };
+            let fixed = |(namespace, content): &(String, String)| {
+                (namespace.clone(), node_pool(content)["spec"]["replicas"].clone())
+            };
+            assert!(
+                former.is_none_or(|former| fixed(&former) == fixed(&wanted)),
+                "{name} moves, or its quorum changes"
+            );
+            self.claims.insert(name.clone());
+            self.addons.insert(name, wanted);
+        })
+    }
+
+    fn get(&self, words: &[&str]) -> Response {
+        let record = words.iter().find_map(|word| self.addons.get(word.strip_prefix("bareplane-addon-")?));
+        let object = match (record, self.addons.get("kafka")) {
+            (Some((namespace, _)), _) => json!({"data": {"namespace": namespace}}),
+            (_, Some((_, manifest))) if words.contains(&"kafkanodepool") => node_pool(manifest),
+            _ if words.contains(&"metadata.name=kube-root-ca.crt") => {
+                json!({"items": [{"data": {"ca.crt": self.rotations.to_string()}}]})
+            }
+            _ => return Response::default(),
+        };
+        Response::records(0, &[object])
+    }
+
+    fn rotate(&mut self, call: &Call) -> Response {
+        if call.words[1] == "new-ca" && !self.host(call.host).files.contains_key(KEYS_FILE) {
+            assert!(
+                self.hosts.values().all(|host| !host.files.contains_key(KEYS_FILE)),
+                "a second rotation starts"
+            );
+            self.rotations += 1;
+            let keys = json!({"old_ca": "", "old_token_key": "", "ca": self.rotations.to_string(), "token_key": "", "private_ca_key": CERTIFICATE_KEY});
+            self.host(call.host).files.insert(KEYS_FILE.into(), keys.to_string());
+        }
+        if call.words[1] != "new-ca" && call.words[1] != "rotate" {
+            return Response::default();
+        }
+        let Some(name) = option(call.words, "--phase") else {
+            return Response::text(self.host(call.host).files.get(KEYS_FILE).cloned().unwrap_or_default());
+        };
+        let (number, phase) =
+            (self.rotations, ROTATION_PHASES.iter().position(|known| *known == name).unwrap());
+        // Workers take no part in `trust` and `sign`.
+        let has_passed_previous = |host: &Host| {
+            phase == 1
+                || (phase == 2 && host.api_server.is_none())
+                || host.rotation
+                    >= (number, if phase == 4 && host.api_server.is_none() { 2 } else { phase - 1 })
+        };
+        let may_start = self.hosts.values().filter(|host| host.kubelet.is_some()).all(has_passed_previous);
+        let host = self.host(call.host);
+        assert!(host.files.contains_key(KEYS_FILE), "{} lacks the keys", call.host);
+        let mut response = call.converge(host.rotation < (number, phase), CA, || {
+            assert!(may_start, "{name} starts before all nodes have passed the previous phase");
+            assert_eq!(host.files.remove(CREDENTIALS_FILE).is_some(), name == "kubelet");
+            host.rotation = (number, phase);
+        });
+        if response.status == 1 && name == "kubelet" {
+            response.stdout += &finding(call.host, "kubeadm-renew", "kubelet-locked-out", "high").to_string();
+        }
         response
     }
 
@@ -319,7 +541,11 @@ impl Cluster {
 
 /// Returns the keys of the next round, as `kubeadm-reconfigure next-keys` does; `None` if the rotation is finished.
 pub(super) fn next_keys(wanted: &str, current: &[String]) -> Option<String> {
-    let old = current.iter().flat_map(|keys| keys.lines()).find(|key| *key != wanted)?;
+    let mut old: Vec<_> = current.iter().flat_map(|keys| keys.lines()).filter(|key| *key != wanted).collect();
+    // The first one is written with, so all must have it.
+    old.sort_by_key(|key| (!current.iter().all(|keys| keys.contains(key)), *key));
+    old.dedup();
+    let old = Some(old.join("\n")).filter(|old| !old.is_empty())?;
     Some(if !current.iter().all(|keys| keys.contains(wanted)) {
         format!("{old}\n{wanted}")
     } else if current.iter().all(|keys| keys.starts_with(wanted)) {
@@ -327,4 +553,16 @@ pub(super) fn next_keys(wanted: &str, current: &[String]) -> Option<String> {
     } else {
         format!("{wanted}\n{old}")
     })
+}
+
+/// Returns the `KafkaNodePool` of a manifest; null if it has none.
+fn node_pool(manifest: &str) -> Value {
+    let list: Value = serde_json::from_str(manifest).unwrap_or_default();
+    list["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|item| item["kind"] == "KafkaNodePool")
+        .cloned()
+        .unwrap_or_default()
 }

@@ -6,11 +6,15 @@ use super::hosts::Response;
 use super::site::read;
 use super::{DOCUMENT, Lab};
 
-fn parse(text: &str) -> Value {
+pub(super) fn parse(text: &str) -> Value {
     yaml::parse(text).unwrap().value.to_json()
 }
 
-fn with_value(mut document: Value, assignment: &str) -> Value {
+pub(super) fn repository_file(path: &str) -> String {
+    read(&format!("{}/../../../{path}", std::env::var("CARGO_MANIFEST_DIR").unwrap()))
+}
+
+pub(super) fn with_value(mut document: Value, assignment: &str) -> Value {
     let (path, value) = assignment.split_once(' ').unwrap();
     *path.split('.').fold(&mut document, |parent, step| match step.parse::<usize>() {
         Ok(index) => &mut parent[index],
@@ -25,13 +29,6 @@ fn each_key_has_its_effect() {
     for host in ["lb1", "cp1", "cp2", "cp3", "w1", "w2"] {
         let responses = ["node-agents", "test"].map(|name| (format!("{host}: {name}"), Response::default()));
         lab.site.borrow_mut().responses.extend(responses);
-        let programs = ["hosts-render", "node-step", "kubeadm-init", "kubeadm-join", "node-roll"];
-        lab.site
-            .borrow_mut()
-            .cluster
-            .host(host)
-            .files
-            .extend(programs.map(|name| (format!("/opt/tools/{name}"), String::new())));
     }
     let output_of = |command: &str, document: &Value| {
         let lab = lab.fork();
@@ -39,10 +36,7 @@ fn each_key_has_its_effect() {
         let messages = lab.run(&document.to_string(), command).output.messages;
         messages + lab.site.take().transcript.as_deref().unwrap()
     };
-    let table = read(&format!(
-        "{}/../../../tests/keys/platform-flows.txt",
-        std::env::var("CARGO_MANIFEST_DIR").unwrap()
-    ));
+    let table = repository_file("tests/keys/platform-flows.txt");
     let (mut command, mut document) = (String::new(), Value::Null);
     for line in table
         .replace("FILE", &lab.path("file"))

@@ -1,6 +1,8 @@
-//! Runs the flows against a simulated site. `operations` disturbs them at each step; `decisions` tests single rules.
+//! Runs the flows against a simulated site. `operations` disturbs them at each step; `histories` edits the
+//! document many times; `decisions` tests single rules.
 
 mod decisions;
+mod histories;
 mod hosts;
 mod identity;
 mod keys;

@@ -19,7 +19,7 @@ struct Operation {
 }
 
 /// Returns a number below `limit` that depends only on `SEED` and the label.
-fn draw(label: &str, limit: usize) -> usize {
+pub(super) fn draw(label: &str, limit: usize) -> usize {
     let seed = std::env::var("SEED").unwrap_or_default();
     usize::from_str_radix(&files::sha256_hex(format!("{seed} {label}").as_bytes())[..6], 16).unwrap() % limit
 }
@@ -181,4 +181,17 @@ fn restore() {
         is_done,
     }
     .test();
+}
+
+#[test]
+fn ca_rotation() {
+    let is_done = |cluster: &Cluster| {
+        let nodes = || HOSTS[1..].iter().map(|name| &cluster.hosts[*name]);
+        let has_finished =
+            |node: &super::hosts::Host| node.rotation.0 == cluster.rotations && node.rotation.1 >= 5;
+        nodes()
+            .all(|node| has_finished(node) && !node.files.contains_key(cluster_records::rotation::KEYS_FILE))
+    };
+    Operation { lab: Lab::running(), document: DOCUMENT.into(), line: "cluster-renew --rotate-ca", is_done }
+        .test();
 }

@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::rc::Rc;
 
+use cluster_records::rotation::KEYS_FILE;
 use platform::Platform;
 use serde_json::{Value, json};
 
 use super::finding;
 use super::hosts::{CA, CERTIFICATE_KEY, Call, Cluster, Response, key_of, next_keys, option};
+
+/// The hosts have all commands in this directory.
+const OWN_COMMANDS: &str = "/opt/tools/";
 
 /// node-roll's journal of an unfinished roll.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -75,8 +79,11 @@ impl Site {
         }
         self.prepared_response("local", words).unwrap_or_else(|| match (words, &self.journal) {
             (["node-roll", "status", ..], Some(journal)) => {
-                let status = json!({"record": "roll", "cluster": "shop", "name": journal.name, "state": "unfinished", "done": [], "out_of_service": []});
+                let status = json!({"record": "roll", "cluster": "shop", "name": journal.name, "state": "unfinished", "done": [], "out_of_service": Vec::from_iter(&journal.active)});
                 Response::records(1, &[status])
+            }
+            (["node-roll", "guard", ..], Some(journal)) if !journal.name.starts_with(option(words, "--name").unwrap()) => {
+                Response::records(1, &[finding("shop", "node-roll", "unfinished", "critical")])
             }
             (["node-roll", "abort", ..], _) => {
                 self.journal = None;
@@ -173,10 +180,16 @@ impl Site {
             });
             host.files.insert(format!("/run{own}"), String::new());
         }
+        let has_firewall = host.views.get("firewall").is_some_and(|view| !view.is_null());
+        let sections =
+            [host.files.contains_key(KEYS_FILE).then_some("rotation"), has_firewall.then_some("firewall")];
+        let sections = sections.map(Option::unwrap_or_default).join(" ");
         let record = match words {
             ["state", ..] => json!({"record": "node-state", "joined": host.kubelet.is_some(), "uid": 0,
                 "ca": host.files.get(CA).map_or("", String::as_str), "roll": self.journal.is_some(),
+                "sections": sections, "endpoint": host.endpoint,
                 "machine": self.machines.get(name).unwrap_or(&own_machine)}),
+            ["show", path] => return Response::text(host.files.get(*path).cloned().unwrap_or_default()),
             ["find_step", ..] => json!({"record": "node-step", "is_beside": true, "is_current": true}),
             ["link", _, dir, commands @ ..] => {
                 let names = commands.iter().filter_map(|word| word.split('=').next());
@@ -209,10 +222,9 @@ impl Site {
             .iter()
             .filter_map(|word| word.rsplit('=').next())
             .filter(|path| path.starts_with("/run/") && !path.ends_with("/agents"));
-        for path in paths
-            .chain([program])
-            .filter(|path| path.starts_with('/') && Some(*path) != option(line, "--out"))
-        {
+        for path in paths.chain([program]).filter(|path| {
+            path.starts_with('/') && !path.starts_with(OWN_COMMANDS) && Some(*path) != option(line, "--out")
+        }) {
             assert!(files.contains_key(path), "{host} lacks {path}");
         }
         let document =
@@ -220,7 +232,10 @@ impl Site {
         let platform =
             document.as_deref().or(line.contains(&"-").then_some(stdin)).map(|text| self.parse(text));
         assert!(
-            platform.iter().flat_map(|platform| &platform.addons).all(|addon| addon.values.is_empty()),
+            platform
+                .iter()
+                .flat_map(|platform| &platform.addons)
+                .all(|addon| addon.values.keys().all(|key| key == "addresses")),
             "{host} gets values"
         );
         assert!(words.get(1) != Some(&"apply") || self.is_locked, "{words:?} runs without the lock");
@@ -256,8 +271,12 @@ impl Site {
             return None;
         }
         let selector: platform::Selector = option(options, "--select").unwrap().parse().unwrap();
-        let check = option(options, "--check")
-            .map(|line| line.split(' ').map(|word| word.trim_matches('\'')).collect::<Vec<_>>());
+        let check = option(options, "--check").map(|line| {
+            line.trim_end_matches(" >/dev/null")
+                .split(' ')
+                .map(|word| word.trim_matches('\''))
+                .collect::<Vec<_>>()
+        });
         let platform = self.parse(&read(option(options, "--snapshot").unwrap()));
         let mut hosts = platform.host_entries().filter(|host| selector.matches(host)).map(|host| host.name);
         journal.active = hosts.find(|host| {

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use kubernetes::{Condition, ObjectMeta, Quantity};
-use records::Finding;
+use records::{Finding, Severity};
 use serde::Deserialize;
 
 use crate::checks::{comma_list, failure, warning};
 
 const MAX_JOB_HOURS: u64 = 12;
+const BACKUP_ANNOTATION: &str = "bareplane/backup";
+const MAX_NAMED_CLAIMS: usize = 20;
 
 #[derive(Deserialize)]
 pub(super) struct Object<Status: Default> {
@@ -150,6 +152,24 @@ pub(super) fn check_claim(
         "Pending" if in_use.contains(&target) => Some(warning("claim", &target, "it gets no volume")),
         _ => None,
     }
+}
+
+/// A backup of the cluster has the claims, but none of their data.
+pub(super) fn note_claims_without_backup(claims: &[Object<Phase>]) -> Option<Finding> {
+    let is_exposed = |claim: &&Object<Phase>| {
+        claim.status.phase == "Bound" && !claim.metadata.annotations.contains_key(BACKUP_ANNOTATION)
+    };
+    let names: Vec<_> = claims
+        .iter()
+        .filter(is_exposed)
+        .map(|claim| format!("{}/{}", claim.metadata.namespace, claim.metadata.name))
+        .collect();
+    let why =
+        format!("nothing is known to back up the data of {} of the {} claims", names.len(), claims.len());
+    let mut finding = warning("claims-without-backup", "persistentvolumeclaims", why);
+    finding.severity = Severity::Info;
+    finding.fix(format!("back them up, and say how in their annotation {BACKUP_ANNOTATION}"));
+    (!names.is_empty()).then(|| finding.with_current(comma_list(names.iter().take(MAX_NAMED_CLAIMS))))
 }
 
 pub(super) fn check_quota(Object { metadata, status }: &Object<Usage>) -> Option<Finding> {

@@ -57,7 +57,12 @@ fn area(finding: &Finding) -> &'static str {
     match finding.target.split(' ').next().unwrap_or_default() {
         "haproxy" => "balancers",
         "etcd" => "etcd",
-        object if object.contains('/') || finding.check == "workloads-not-checked" => "rollouts",
+        object
+            if object.contains('/')
+                || ["workloads-not-checked", "claims-without-backup"].contains(&finding.check.as_str()) =>
+        {
+            "rollouts"
+        }
         _ => "nodes",
     }
 }
@@ -72,6 +77,7 @@ fn next_command(survey: &Survey, finding: &Finding) -> String {
     match finding.target.split('/').collect::<Vec<_>>()[..] {
         [namespace, kind, name] => kubectl(survey, &shell_line(&["-n", namespace, "describe", kind, name])),
         [kind, name] => kubectl(survey, &shell_line(&["describe", kind, name])),
+        ["persistentvolumeclaims"] => kubectl(survey, "get persistentvolumeclaims -A"),
         _ => kubectl(survey, "-n kube-system get pods -o wide"),
     }
 }

@@ -1,6 +1,10 @@
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
-metadata: {name: local-path, annotations: {storageclass.kubernetes.io/is-default-class: "{{ .Values.storageClass.defaultClass }}"}}
+metadata:
+  name: local-path
+  annotations:
+    storageclass.kubernetes.io/is-default-class: "{{ .Values.storageClass.defaultClass }}"
+    defaultVolumeType: "{{ .Values.storageClass.defaultVolumeType }}"
 provisioner: rancher.io/local-path
 volumeBindingMode: WaitForFirstConsumer
 ---

@@ -25,6 +25,18 @@ pub(super) struct StagedAddon {
     /// `None` if it is to be removed.
     files: Option<Vec<HostFile>>,
     may_need_helm: bool,
+    /// The `KIND/NAME` of each object with data that may be deleted.
+    deletable: Vec<String>,
+}
+
+/// Parses `ADDON/KIND/NAME` into the add-on and the rest.
+pub(super) fn parse_object(text: &str) -> Result<(String, String), &'static str> {
+    match text.split('/').collect::<Vec<_>>()[..] {
+        [addon, kind, name] if ![addon, kind, name].contains(&"") => {
+            Ok((addon.into(), format!("{}/{name}", kind.to_lowercase())))
+        }
+        _ => Err("expected ADDON/KIND/NAME, as the plan shows it"),
+    }
 }
 
 fn is_remote(addon: &Addon) -> bool {
@@ -61,6 +73,12 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
         downloads = files;
     }
     let stage_one = |addon: &Addon| {
+        if !addon.remove && addon.has_redacted_value() {
+            run.add_local_problem(format!(
+                "add-on {}: a value is still `redacted:`; put the real one back",
+                addon.name
+            ));
+        }
         let files = (!addon.remove).then(|| stage_files(run, addon, &downloads)).transpose()?;
         if images::has_own_registries(run.platform()) && (run.is_plan() || !run.is_running()) {
             look_up_images(run, addon, files.as_deref().unwrap_or_default())?;
@@ -71,6 +89,12 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
             timeout_s: addon.timeout_s,
             files,
             may_need_helm: addon.chart.is_some() || addon.remove,
+            deletable: up
+                .deletable
+                .iter()
+                .filter(|(name, _)| *name == addon.name)
+                .map(|(_, object)| object.clone())
+                .collect(),
         })
     };
     addons.iter().map(stage_one).collect()
@@ -204,6 +228,7 @@ impl StagedAddon {
             timeout_s,
             files: file.map(|file| vec![file]),
             may_need_helm: false,
+            deletable: Vec::new(),
         })
     }
 
@@ -230,6 +255,8 @@ impl StagedAddon {
             &self.namespace,
             &self.timeout_s.to_string(),
         ]);
+        let command = command
+            .args(self.deletable.iter().map(|object| Arg::literal(&format!("--delete-data={object}"))));
         run.step(seed, &command.timeout(&format!("{}s", self.timeout_s * 2 + 300)))
     }
 }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use data_encoding::BASE64;
-use platform::{Addon, Failover, Listener, Login, METALLB_POOL, Platform, Role, host_and_port};
+use platform::{Addon, Failover, Listener, Login, METALLB_POOL, Platform, PodSecurity, Role, host_and_port};
 use serde_json::{Map, Value, json};
 use x509::{Bundle, PrivateKey};
 
@@ -47,12 +47,15 @@ impl Renderer<'_> {
             "local-path" => {
                 let image = self.platform.busybox_image();
                 let (repository, tag) = image.rsplit_once(':').unwrap_or_default();
-                json!({"storageClass": {"defaultClass": true}, "helperImage": {"repository": repository, "tag": tag}})
+                // The kubelet refuses a `local` volume whose directory is missing, but creates that of a `hostPath`.
+                json!({"storageClass": {"defaultClass": true, "defaultVolumeType": "local"},
+                    "helperImage": {"repository": repository, "tag": tag}})
             }
             "metallb" => self.metallb(),
             "metrics-server" => self.metrics_server(),
-            "strimzi" if self.platform.network.dns_domain != "cluster.local" => {
-                json!({"kubernetesServiceDnsDomain": self.platform.network.dns_domain})
+            "strimzi" => self.strimzi(),
+            "eck-operator" if self.is_restricted() => {
+                json!({"podSecurityContext": {"seccompProfile": {"type": "RuntimeDefault"}}})
             }
             _ => json!({}),
         };
@@ -89,12 +92,12 @@ impl Renderer<'_> {
         self.platform.logins.get(name).cloned().unwrap_or_default()
     }
 
-    fn setting(&self, key: &str, default: &str) -> Value {
-        self.addon.values.get(key).cloned().unwrap_or_else(|| default.into())
+    fn is_restricted(&self) -> bool {
+        self.platform.cluster.pod_security == Some(PodSecurity::Restricted)
     }
 
     fn resources(&self) -> Value {
-        let memory = json!({"memory": self.setting("memory", "2Gi")});
+        let memory = json!({"memory": self.addon.value("memory")});
         let mut resources = json!({"requests": memory, "limits": memory});
         if self.platform.cluster.failover == Failover::Fast {
             resources["requests"]["cpu"] = "250m".into();
@@ -165,6 +168,18 @@ impl Renderer<'_> {
         Ok(values)
     }
 
+    fn strimzi(&self) -> Value {
+        let mut values = json!({});
+        if self.platform.network.dns_domain != "cluster.local" {
+            values["kubernetesServiceDnsDomain"] = json!(self.platform.network.dns_domain);
+        }
+        if self.is_restricted() {
+            values["extraEnvs"] =
+                json!([{"name": "STRIMZI_POD_SECURITY_PROVIDER_CLASS", "value": "restricted"}]);
+        }
+        values
+    }
+
     fn metallb(&self) -> Value {
         // Layer 2 needs no routing daemon.
         let mut speaker = json!({"frr": {"enabled": false}, "resources": reserved("100m")});
@@ -211,7 +226,7 @@ impl Renderer<'_> {
         let (endpoints, login) = (&self.platform.endpoints, self.login("elasticsearch"));
         let [password, _] = read_login_files(&login)?;
         let ca = read_ca(login.ca_file.as_deref().unwrap_or_default())?;
-        let key = read_private_key(self.setting("ca_key", "").as_str().unwrap_or_default(), "ca_key")?;
+        let key = read_private_key(self.addon.value("ca_key").as_str().unwrap_or_default(), "ca_key")?;
         if let Some((reason, hint)) = unusable_ca(&ca, &key) {
             cli::warn_with_hint(format!("the add-on elastic will not become ready: {reason}"), hint);
         }
@@ -219,7 +234,7 @@ impl Renderer<'_> {
         let mut admin =
             secret("logs-admin", &[("username", &user), ("password", &password), ("roles", "superuser")]);
         admin["type"] = "kubernetes.io/basic-auth".into();
-        let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.setting("storage", "100Gi")}}});
+        let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.addon.value("storage")}}});
         if let Some(class) = self.addon.values.get("storage_class") {
             claim["storageClassName"] = class.clone();
         }
@@ -237,12 +252,22 @@ impl Renderer<'_> {
             // No budget, which would forbid every drain of its node.
             server["spec"]["podDisruptionBudget"] = json!({});
         }
-        let kibana = endpoints.kibana.as_ref().map(|_| {
+        let mut kibana = endpoints.kibana.as_ref().map(|_| {
             json!({"apiVersion": "kibana.k8s.elastic.co/v1", "kind": "Kibana",
             "metadata": {"name": "logs", "annotations": {WAIT_FOR: "jsonpath={.status.health}=green"}},
             "spec": {"version": version, "count": 1, "elasticsearchRef": {"name": "logs"},
                 "http": self.elastic_http("kibana", 5601, endpoints.kibana.as_slice())}})
         });
+        if self.is_restricted() {
+            // The operator restricts the containers, but sets no user and no seccomp profile.
+            let context = json!({"runAsNonRoot": true, "runAsUser": 1000, "fsGroup": 1000, "seccompProfile": {"type": "RuntimeDefault"}});
+            for spec in [&mut server["spec"]["nodeSets"][0]]
+                .into_iter()
+                .chain(kibana.as_mut().map(|kibana| &mut kibana["spec"]))
+            {
+                spec["podTemplate"]["spec"]["securityContext"] = context.clone();
+            }
+        }
         Ok([secret("logs-ca", &[("ca.crt", &ca.to_pem()), ("ca.key", &key.to_pem())]), admin, server]
             .into_iter()
             .chain(kibana)
@@ -305,7 +330,8 @@ impl Renderer<'_> {
         if let Some(version) = &self.addon.version {
             kafka["version"] = json!(version);
         }
-        let mut storage = json!({"type": "persistent-claim", "size": self.setting("storage", "100Gi"), "deleteClaim": false});
+        let mut storage =
+            json!({"type": "persistent-claim", "size": self.addon.value("storage"), "deleteClaim": false});
         if let Some(class) = self.addon.values.get("storage_class") {
             storage["class"] = class.clone();
         }

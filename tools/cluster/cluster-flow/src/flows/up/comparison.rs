@@ -11,6 +11,8 @@ use crate::run::{Outcome, Run, Verb};
 pub(super) struct Comparison {
     /// The name of a roll that an earlier run has left unfinished.
     pub(super) unfinished_roll: Option<String>,
+    /// The hosts that it has left out of service.
+    pub(super) out_of_service: Vec<String>,
 }
 
 impl Comparison {
@@ -29,7 +31,9 @@ impl Comparison {
         let may_roll =
             run.is_running() && (up.selects(&Upgrade) || up.selects(&Runtime) || up.selects(&Reconfigure));
         let status = if may_roll && run.may_have_unfinished_roll() { run.unfinished_roll("")? } else { None };
-        Ok(Some(Self { unfinished_roll: status.and_then(|status| status.name) }))
+        let (unfinished_roll, out_of_service) =
+            status.map(|status| (status.name, status.out_of_service)).unwrap_or_default();
+        Ok(Some(Self { unfinished_roll, out_of_service }))
     }
 }
 

@@ -1,14 +1,17 @@
 //! cluster-up: builds, upgrades or changes the platform of a document.
 //!
 //! The flow first collects the facts that several parts need: the `prerequisites`, the `sources` of packages and of
-//! `calico`, and a `comparison` of the joined nodes with the document. Then it runs its `parts`.
+//! `calico`, and a `comparison` of the joined nodes and of the `applied` document with this one. It refuses what is
+//! `impossible`. Then it runs its `parts`.
 
 mod addon_files;
+mod applied;
 mod calico;
 mod catalog;
 mod comparison;
 mod failover;
 mod images;
+mod impossible;
 mod kubeadm;
 mod kubelet_certificates;
 mod machines;
@@ -20,6 +23,7 @@ mod sources;
 mod tls;
 mod trial;
 
+use self::applied::Applied;
 use self::calico::Calico;
 use self::comparison::Comparison;
 use self::kubeadm::Kubeadm;
@@ -44,6 +48,8 @@ pub(super) struct Args {
     kubeconfig_out: Option<std::path::PathBuf>,
     #[arg(long)]
     test_alarm: bool,
+    #[arg(long, value_parser = addon_files::parse_object)]
+    delete_data: Vec<(String, String)>,
     #[command(flatten)]
     drain: DrainArgs,
 }
@@ -57,6 +63,9 @@ struct Up {
     kubeadm: Kubeadm,
     sources: Sources,
     calico: Calico,
+    applied: Applied,
+    /// The add-on and the `KIND/NAME` of each object with data that may be deleted.
+    deletable: Vec<(String, String)>,
     /// Whether the operator's machine has the commands of all selected parts.
     has_local_commands: bool,
     /// Whether Bareplane's commands run on the hosts.
@@ -78,6 +87,12 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     {
         return run.refuse(2, "--test-alarm needs an apply of the part monitoring");
     }
+    let addons = run.platform().resolved_addons();
+    if let Some((name, _)) =
+        args.delete_data.iter().find(|(name, _)| addons.iter().all(|addon| addon.name != *name))
+    {
+        return run.refuse(2, format!("--delete-data: the document has no add-on {name}"));
+    }
     run.give_notice("set up, upgrade or reconfigure all hosts of")?;
     run.roll_options.extend(args.drain.to_words());
     if let Some(list) = &args.skip_checks {
@@ -91,6 +106,8 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
         selection,
         kubeadm,
         calico: Calico::default(),
+        applied: Applied::default(),
+        deletable: args.delete_data,
         has_local_commands: false,
         is_runnable: false,
         comparison: None,
@@ -104,7 +121,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     let parts = list(run, &up);
     up.has_local_commands = prerequisites::check_local_commands(run, &up, &parts);
     run.announce_preflight("preflight", &parts);
-    if run.findings.has_local_failure() { run.log_in() } else { up.survey(run, &parts) }?;
+    if run.findings.has_local_failure() { run.log_in() } else { up.survey(run, &parts, args.part.clone()) }?;
     if args.part.is_some() {
         for name in up.selection.idle_parts(run) {
             run.report
@@ -113,12 +130,13 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     }
     // The order depends on the hosts' state.
     let parts = list(run, &up);
-    run.run_parts(&mut up, &parts)
+    run.run_parts_and(&mut up, &parts, |run, up, name| up.applied.finish_part(run, name))?;
+    up.applied.finish(run, &up.selection)
 }
 
 impl Up {
     /// Collects the shared facts, and continues after each problem as far as it can.
-    fn survey(&mut self, run: &mut Run, parts: &Parts<Self>) -> Outcome {
+    fn survey(&mut self, run: &mut Run, parts: &Parts<Self>, part_list: Option<String>) -> Outcome {
         prerequisites::check_networks(run)?;
         self.sources.download(run)?;
         run.log_in_and_lock()?;
@@ -128,9 +146,12 @@ impl Up {
         }
         self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
         if self.is_runnable {
+            self.applied = Applied::read(run, part_list)?;
             machines::check(run, self)?;
             sources::check_and_complete(run, self)?;
             self.comparison = Comparison::make(run, self)?;
+            impossible::check(run, self)?;
+            self.applied.summarize(run);
         }
         prerequisites::check_new_cluster(run, &self.selection);
         Ok(())

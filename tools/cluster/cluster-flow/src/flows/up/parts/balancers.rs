@@ -63,7 +63,7 @@ impl Part<Up> for Balancers {
         run.step(hosts, &set_up(run, Verb::Plan))
     }
 
-    fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
         if hosts.is_empty() {
             return Ok(());
         }
@@ -76,8 +76,23 @@ impl Part<Up> for Balancers {
             run.copy(&lacking, &[run.work.write_with_mode("ca.crt", ca.as_bytes(), 0o644)?], CA_CERTIFICATE)?;
         }
         // While one balancer reloads, the other serves. If one fails, the others stay as they are.
-        run.step(hosts, &set_up(run, Verb::Apply).fan_options(&["--serial", "1", "--max-fail", "0"]))
+        let command = set_up(run, Verb::Apply).fan_options(&["--serial", "1", "--max-fail", "0"]);
+        let holders = hosts.filter(|host| host.state.as_ref().is_some_and(|state| !state.vips.is_empty()));
+        if !holders.is_empty() && changes_adverts(run, up, &holders) {
+            // keepalived ignores the adverts of a peer with other addresses, and would take them too.
+            let others = hosts.without(&holders);
+            run.step(&others, &Remote::system("sh").args(["-c", "systemctl stop keepalived || true"]))?;
+            run.step(&holders, &command)?;
+            return run.step(&others, &command);
+        }
+        run.step(hosts, &command)
     }
+}
+
+fn changes_adverts(run: &Run, up: &Up, holders: &Hosts) -> bool {
+    let held: Vec<_> = holders.iter().flat_map(|host| &host.state).flat_map(|state| &state.vips).collect();
+    ["network.extra_vips", "load_balancing.vrid"].iter().any(|key| up.applied.is_changing(key))
+        || run.platform().all_vips().any(|vip| !held.contains(&&vip))
 }
 
 fn create_ca(run: &mut Run, verb: Verb) -> Outcome {
@@ -91,7 +106,7 @@ fn set_up(run: &Run, verb: Verb) -> Remote {
 
 /// keepalived would take a virtual address, and its traffic, from a machine that is no balancer.
 fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
-    let mut addresses = run.platform().network.vips.clone();
+    let mut addresses = run.platform().all_vips().collect::<Vec<_>>();
     addresses
         .retain(|vip| !balancers.iter().flat_map(|host| &host.state).any(|state| state.vips.contains(vip)));
     if addresses.is_empty() {

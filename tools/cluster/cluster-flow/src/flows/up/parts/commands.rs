@@ -58,6 +58,7 @@ impl Part<Up> for InstallCommands {
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
         require_seed(run)?;
+        up.applied.begin(run)?;
         run.provide_commands(hosts, INSTALLED_COMMANDS)?;
         let is_settled =
             !up.expects_change && !run.may_have_unfinished_roll() && run.hosts().new_nodes().is_empty();

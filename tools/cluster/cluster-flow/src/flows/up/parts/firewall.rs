@@ -28,7 +28,17 @@ impl Part<Up> for Firewall {
         if up.selects(&NodePreparation) { run.selected() } else { Hosts::default() }
     }
 
-    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+    fn preflight(&self, run: &mut Run, _: &mut Up, hosts: &Hosts) -> Outcome {
+        for (index, reason) in
+            run.platform().ineffective_open_ports().into_iter().filter(|_| !hosts.is_empty())
+        {
+            run.warn(
+                &run.cluster(),
+                "no-effect",
+                format!("firewall.open[{index}]: {reason}"),
+                "correct or remove the entry",
+            );
+        }
         Ok(())
     }
 

@@ -1,11 +1,13 @@
 //! The part `hardening`: os-harden on every host. It comes last, so that it covers what the other parts install.
 
+use records::Status;
+
 use crate::flows::up::Up;
 use crate::flows::up::trial::Trial;
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::reply::{Hosted, Outline, Reply};
+use crate::reply::{HostFinding, Hosted, Outline, Reply};
 use crate::run::{Outcome, Run, Verb};
 
 const COMMANDS: &[&str] = &["os-audit", "os-harden"];
@@ -44,24 +46,31 @@ impl Part<Up> for Hardening {
 
     fn plan(&self, run: &mut Run, _: &mut Up, _: &Hosts, plan: Reply) -> Outcome {
         run.report_unresolved(&plan.changes()?);
-        run.report_unresolved(&plan.findings()?);
+        report_findings(run, plan.findings()?);
         Ok(())
     }
 
     fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, mut plan: Reply) -> Outcome {
-        if run.report.has_changes || run.has_rolled {
+        if run.report.change_count > 0 || run.has_rolled {
             plan = run.query(hosts, &command(Verb::Plan).hiding_messages(|_| true))?;
         }
         let hosts = hosts.named(plan.changes()?.iter().map(Hosted::host));
         // A host that changes reports its own.
         let mut findings = plan.findings()?;
         findings.retain(|finding| hosts.names().all(|name| name != finding.host()));
-        run.report_unresolved(&findings);
+        report_findings(run, findings);
         // The run then ends with the check of the traffic.
         run.has_rolled |= run.has_cluster() && !hosts.nodes().is_empty();
         let change = command(Verb::Apply).tolerating_findings();
         Trial { change, lockout_fix: LOCKOUT_FIX, needs_traffic: false }.apply(run, &hosts)
     }
+}
+
+fn report_findings(run: &mut Run, findings: Vec<HostFinding>) {
+    let (warnings, others): (Vec<_>, Vec<_>) =
+        findings.into_iter().partition(|finding| finding.status == Status::Warn);
+    run.report.records(&warnings);
+    run.report_unresolved(&others);
 }
 
 fn command(verb: Verb) -> Remote {

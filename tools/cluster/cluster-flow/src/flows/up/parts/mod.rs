@@ -126,6 +126,10 @@ impl Selection {
         name.is_empty() || self.0.contains(&name)
     }
 
+    pub(super) fn has_all(&self) -> bool {
+        PARTS.iter().all(|part| self.has(*part))
+    }
+
     pub(super) fn has_only(&self, parts: &Parts<Up>) -> bool {
         self.0.iter().all(|name| parts.iter().any(|part| part.title() == *name))
     }

@@ -76,6 +76,9 @@ impl Part<Up> for Upgrade {
                 .args(["--label", "before-upgrade"]);
             run.step(&run.seed(), &backup.timeout("45m"))?;
         }
+        if plan.changes_etcd() {
+            end_roll_of_nodes(run, up)?;
+        }
         roll_until(run, up, &hosts.control_planes(), "control-plane", &[])?;
         if !plan.calico.is_empty() {
             network::converge_manifest(run, up, Verb::Apply)?;
@@ -111,6 +114,20 @@ fn command(up: &Up, verb: Verb, options: impl IntoIterator<Item = Arg>) -> Remot
 
 fn apply_until(up: &Up, stage: &str) -> Remote {
     command(up, Verb::Apply, ["--stop-after".into(), stage.into(), Arg::NoTimeout])
+}
+
+/// An interrupted run with `--select` may have reached the last stage. Its roll would keep that of the control planes out.
+fn end_roll_of_nodes(run: &mut Run, up: &Up) -> Outcome {
+    let name = format!("{ROLL}/node");
+    let Some(comparison) = up.comparison.as_ref().filter(|it| it.unfinished_roll.as_ref() == Some(&name))
+    else {
+        return Ok(());
+    };
+    let nodes = run.hosts().named(comparison.out_of_service.iter().map(String::as_str));
+    if nodes.is_empty() {
+        return run.node_roll("abort", &run.selected(), &Roll { name, ..Roll::default() }).map(drop);
+    }
+    roll_until(run, up, &nodes, "node", &["--drain"])
 }
 
 /// Runs kubeadm-upgrade up to a stage on each node that needs it.

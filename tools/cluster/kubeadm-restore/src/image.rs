@@ -1,6 +1,6 @@
-//! Runs etcdutl: a given program, or the one in etcd's image.
+//! Runs the programs of a node's images.
 //!
-//! The image is mounted, and its program run from there. It is linked statically, and needs no container.
+//! An image is mounted, and its program run from there. It is linked statically, and needs no container.
 
 use std::ffi::OsString;
 use std::fs;
@@ -13,11 +13,11 @@ use process::{ProcessExit, RunOptions};
 
 const MOUNT_POINT: &str = "/run/bareplane-etcd-image";
 /// The images of etcd 3.5 may have only etcdctl, which restores up to that version.
-const PROGRAMS: [&str; 2] = ["usr/local/bin/etcdutl", "usr/local/bin/etcdctl"];
+pub(crate) const ETCDUTL: [&str; 2] = ["etcdutl", "etcdctl"];
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Runs `program`, or else the program of `image`, with these arguments.
-pub(crate) fn run(
+/// Runs `program`, or else the etcdutl of `image`, with these arguments.
+pub(crate) fn run_etcdutl(
     program: Option<&Path>,
     image: Option<&str>,
     args: &[OsString],
@@ -28,33 +28,55 @@ pub(crate) fn run(
     }
     let with_hint = |error: Error| error.hint("or give the path of etcdutl with --etcdutl");
     let image = image.ok_or_else(|| with_hint(Error::invalid("looking for etcdutl", "no image of etcd")))?;
-    let result =
-        mount(image, deadline).map_err(with_hint).and_then(|program| run_program(&program, args, deadline));
-    unmount();
-    result.map(drop)
+    let image = MountedImage::mount(image, MOUNT_POINT, deadline).map_err(with_hint)?;
+    run_program(&image.program(&ETCDUTL).map_err(with_hint)?, args, deadline).map(drop)
 }
 
-/// Mounts the image, and returns its program. The image is pulled if the host's disk is new.
-fn mount(image: &str, deadline: Instant) -> cli::Result<PathBuf> {
-    let mut stored_names = ctr(&["list", "--quiet"], deadline)?;
-    if find_image(&stored_names, image).is_none() {
-        cri::ensure_image(image, deadline)
-            .map_err(|error| Error::unavailable(format!("pulling {image}"), error.to_string()))?;
-        stored_names = ctr(&["list", "--quiet"], deadline)?;
+/// Dropping it unmounts the image.
+pub(crate) struct MountedImage {
+    name: String,
+    mount_point: String,
+}
+
+impl MountedImage {
+    /// The image is pulled if the host lacks it.
+    pub(crate) fn mount(image: &str, mount_point: &str, deadline: Instant) -> cli::Result<Self> {
+        let mut stored_names = ctr(&["list", "--quiet"], deadline)?;
+        if find_image(&stored_names, image).is_none() {
+            cri::ensure_image(image, deadline)
+                .map_err(|error| Error::unavailable(format!("pulling {image}"), error.to_string()))?;
+            stored_names = ctr(&["list", "--quiet"], deadline)?;
+        }
+        let mounted = Self { name: image.to_owned(), mount_point: mount_point.to_owned() };
+        // A killed run leaves its mount behind.
+        mounted.unmount();
+        fs::create_dir_all(mount_point).context(format!("creating {mount_point}"))?;
+        ctr(&["mount", find_image(&stored_names, image).unwrap_or(image), mount_point], deadline)?;
+        Ok(mounted)
     }
-    let stored_name = find_image(&stored_names, image);
-    // A killed run leaves its mount behind.
-    unmount();
-    fs::create_dir_all(MOUNT_POINT).context(format!("creating {MOUNT_POINT}"))?;
-    ctr(&["mount", stored_name.unwrap_or(image), MOUNT_POINT], deadline)?;
-    let program = PROGRAMS.iter().map(|path| Path::new(MOUNT_POINT).join(path)).find(|path| path.is_file());
-    program.ok_or_else(|| Error::invalid("looking for etcdutl", format!("{image} has none")))
+
+    /// Returns the first of these programs that the image has.
+    pub(crate) fn program(&self, names: &[&str]) -> cli::Result<PathBuf> {
+        let mut paths = names.iter().flat_map(|name| {
+            ["usr/local/bin", "usr/bin"]
+                .map(|directory| Path::new(&self.mount_point).join(directory).join(name))
+        });
+        let missing =
+            || Error::invalid(format!("looking for {}", names[0]), format!("{} has none", self.name));
+        paths.find(|path| path.is_file()).ok_or_else(missing)
+    }
+
+    fn unmount(&self) {
+        if Path::new(&self.mount_point).exists() {
+            let _ = ctr(&["unmount", "--rm", &self.mount_point], Instant::now() + UNMOUNT_TIMEOUT);
+            let _ = fs::remove_dir(&self.mount_point);
+        }
+    }
 }
 
-fn unmount() {
-    if Path::new(MOUNT_POINT).exists() {
-        let _ = ctr(&["unmount", "--rm", MOUNT_POINT], Instant::now() + UNMOUNT_TIMEOUT);
-        let _ = fs::remove_dir(MOUNT_POINT);
+impl Drop for MountedImage {
+    fn drop(&mut self) {
+        self.unmount();
     }
 }
 
@@ -72,7 +94,7 @@ fn ctr(args: &[&str], deadline: Instant) -> cli::Result<String> {
     run_program(Path::new("ctr"), &args, deadline)
 }
 
-fn run_program(program: &Path, args: &[OsString], deadline: Instant) -> cli::Result<String> {
+pub(crate) fn run_program(program: &Path, args: &[OsString], deadline: Instant) -> cli::Result<String> {
     let context = format!("running {}", program.display());
     let options = RunOptions::with_timeout(deadline.saturating_duration_since(Instant::now()));
     let output = process::run(Command::new(program).args(args), &options).context(&context)?;

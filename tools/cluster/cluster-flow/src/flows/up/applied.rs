@@ -1,0 +1,273 @@
+//! The document that was applied last: reads it from the control planes, compares, and records this run.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::time::SystemTime;
+
+use cli::Context;
+use cluster_records::{AppliedChange, AppliedDocument, ChangeSummary};
+use host_records::ChangeClass;
+use platform::{KeyChange, Platform};
+use serde_json::Value;
+
+use super::parts::Selection;
+use crate::hosts::Hosts;
+use crate::lock::operator;
+use crate::remote::Remote;
+use crate::reply::Hosted;
+use crate::run::{Outcome, Run};
+
+const MAX_CHANGES: usize = 1000;
+/// The parts that apply the keys with each prefix; the first match counts. Any other key takes a run of all parts.
+const PARTS_OF_KEYS: [(&str, &[&str]); 13] = [
+    // These have ports on the hosts.
+    ("addons[elastic]", &["nodes", "balancers", "addons"]),
+    ("addons[kafka]", &["nodes", "balancers", "addons"]),
+    ("addons[metallb]", &["nodes", "addons"]),
+    ("addons[traefik]", &["nodes", "balancers", "addons"]),
+    ("addons", &["addons"]),
+    ("cluster.backup", &["backup", "offsite"]),
+    ("firewall", &["nodes"]),
+    ("hardening", &["hardening"]),
+    ("image_updates", &["updates"]),
+    ("load_balancing.listeners", &["nodes", "balancers"]),
+    ("load_balancing.", &["balancers"]),
+    ("logging", &["logging"]),
+    ("monitoring.", &["monitoring"]),
+];
+
+#[derive(Default)]
+pub(super) struct Applied {
+    /// The newest copy; `None` if the cluster has none.
+    record: Option<AppliedDocument>,
+    /// Whether a control plane lacks that copy.
+    is_incomplete: bool,
+    /// The document in it.
+    pub(super) platform: Option<Platform>,
+    /// The keys that this run's document changes.
+    pub(super) changes: Vec<KeyChange>,
+    /// This run's document, without secrets; `None` if the run is not recorded.
+    text: Option<String>,
+    /// The run's `--part`.
+    parts: Option<String>,
+    /// The time at which this run has started to change the cluster.
+    started_at: Option<String>,
+    /// The number of changes that the run had printed at the last write.
+    recorded_count: usize,
+    /// Whether the part `init` or `join` has changed something.
+    has_set_up_nodes: bool,
+}
+
+fn digest(value: &Value) -> String {
+    files::sha256_hex(value.to_string().as_bytes())
+}
+
+/// Returns each control plane's copy; `None` for one that has none.
+fn read_copies(run: &mut Run, planes: &Hosts) -> Outcome<Vec<Option<AppliedDocument>>> {
+    let command =
+        Remote::host_script("show").arg(AppliedDocument::PATH).fan_options(&["--limit-output", "67108864"]);
+    let mut copies = Vec::new();
+    for result in run.fan_out(planes, &command)?.results()? {
+        let host = result.host.clone();
+        let copy = result.into_output().and_then(|output| {
+            // A login shell may print a banner first.
+            let line = output.lines().find(|line| line.starts_with('{'));
+            line.map(serde_json::from_str).transpose().map_err(|error| format!("{host}: {error}"))
+        });
+        copies.push(copy.unwrap_or_else(|reason| {
+            run.report.message(format!("a copy of the applied document is not read: {reason}"));
+            None
+        }));
+    }
+    Ok(copies)
+}
+
+impl Applied {
+    pub(super) fn read(run: &mut Run, parts: Option<String>) -> Outcome<Self> {
+        let text = run.platform().redact(&run.document.text);
+        let wanted = text.as_deref().and_then(|text| platform::parse(text).ok());
+        let mut applied = Self { text: text.filter(|_| wanted.is_some()), parts, ..Self::default() };
+        let copies = read_copies(run, &run.hosts().control_planes().joined())?;
+        applied.record = copies.iter().flatten().max_by_key(|copy| copy.serial).cloned();
+        applied.is_incomplete = copies.iter().any(|copy| *copy != applied.record);
+        if let Some(record) = &applied.record {
+            applied.platform =
+                platform::parse(&record.document).ok().filter(|_| record.version == AppliedDocument::VERSION);
+            if applied.platform.is_none() {
+                let why = format!(
+                    "the document that {} applied at {} is of a later release, and is not compared",
+                    record.by, record.time
+                );
+                run.report_unchecked(
+                    &run.cluster(),
+                    "applied-document",
+                    why,
+                    "install that release of Bareplane",
+                );
+                applied.text = None;
+            }
+        }
+        if let Some((before, after)) = applied.platform.as_ref().zip(wanted.as_ref()) {
+            applied.changes = platform::changes(before, after);
+            // A swap of the addresses adds none.
+            let has_same_addresses = before.all_vips().count() == after.all_vips().count()
+                && before.all_vips().all(|vip| after.all_vips().any(|other| other == vip));
+            applied.changes.retain(|change| change.key != "network.extra_vips" || !has_same_addresses);
+        }
+        Ok(applied)
+    }
+
+    /// Whether a run of all parts on all hosts has shown that the record describes the cluster.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.is_confirmed)
+    }
+
+    /// Keeps this run out of the record.
+    pub(super) fn do_not_record(&mut self) {
+        self.text = None;
+    }
+
+    fn history(&self) -> &[AppliedChange] {
+        self.record.as_ref().map_or(&[], |record| &record.changes)
+    }
+
+    /// Whether an earlier run has changed the key, but not on all hosts.
+    pub(super) fn is_pending(&self, key: &str) -> bool {
+        self.history().iter().any(|change| change.is_pending && change.key == key)
+    }
+
+    /// Whether some host may still have another value of the key.
+    pub(super) fn is_changing(&self, key: &str) -> bool {
+        self.is_pending(key) || self.changes.iter().any(|change| change.key == key)
+    }
+
+    /// Prints the keys by class, the gravest first, and the changes of others that this document takes back.
+    pub(super) fn summarize(&self, run: &mut Run) {
+        let pending = self.history().iter().filter(|old| old.is_pending).map(|old| (&old.key, old.class));
+        // A key has the class of its last change.
+        let classes: BTreeMap<_, _> =
+            pending.chain(self.changes.iter().map(|new| (&new.key, new.class))).collect();
+        for class in ChangeClass::ALL.into_iter().rev() {
+            let keys: Vec<_> =
+                classes.iter().filter(|entry| *entry.1 == class).map(|entry| (*entry.0).clone()).collect();
+            if run.is_plan() && !keys.is_empty() {
+                run.report.records(&[Hosted { host: None, inner: ChangeSummary { class, keys } }]);
+            }
+        }
+        for change in &self.changes {
+            let former = digest(&change.after);
+            let Some(old) =
+                self.history().iter().rfind(|old| old.key == change.key && old.before_sha256 == former)
+            else {
+                continue;
+            };
+            let why = format!(
+                "this document takes back the change of {} that {} applied at {}",
+                change.key, old.by, old.time
+            );
+            if run.is_plan() {
+                let fix = "if your copy is out of date, update it; `etcd-check applied` on a control plane prints the cluster's";
+                run.warn(&run.cluster(), "taken-back", why, fix);
+            } else {
+                run.report.message(why);
+            }
+        }
+    }
+
+    /// Records the document before the first change, if it is another one.
+    pub(super) fn begin(&mut self, run: &mut Run) -> Outcome {
+        if self.changes.is_empty() { Ok(()) } else { self.write(run, |_| ()) }
+    }
+
+    /// Records a part that has changed something.
+    pub(super) fn finish_part(&mut self, run: &mut Run, name: &str) -> Outcome {
+        if name.is_empty() || run.report.change_count == self.recorded_count {
+            return Ok(());
+        }
+        self.has_set_up_nodes |= ["init", "join"].contains(&name);
+        self.write(run, |record| record.last_part = Some(name.to_owned()))
+    }
+
+    /// Records the end of the run. One that has changed nothing leaves the record as it is.
+    pub(super) fn finish(&mut self, run: &mut Run, selection: &Selection) -> Outcome {
+        let has_all_hosts = run.selected().len() == run.inventory.len();
+        let has_all_parts = selection.has_all();
+        let is_applied = |change: &AppliedChange| {
+            let parts = PARTS_OF_KEYS.iter().find(|(prefix, _)| change.key.starts_with(prefix));
+            has_all_hosts
+                && parts.map_or(has_all_parts, |(_, parts)| parts.iter().all(|name| selection.has_name(name)))
+        };
+        let complete = |record: &mut AppliedDocument| {
+            record.is_finished = true;
+            record.is_confirmed |= has_all_hosts && has_all_parts;
+            record.changes.iter_mut().for_each(|change| change.is_pending &= !is_applied(change));
+        };
+        let mut completed = self.record.clone();
+        if let Some((record, text)) = completed.as_mut().zip(self.text.clone()) {
+            (record.document, record.lock) = (text, read_lock_file(run));
+            complete(record);
+        }
+        if completed.is_some() && completed == self.record && !self.is_incomplete {
+            return Ok(());
+        }
+        self.write(run, complete)
+    }
+
+    fn write(&mut self, run: &mut Run, edit: impl FnOnce(&mut AppliedDocument)) -> Outcome {
+        // A record on a machine without a cluster would hide that of the backup which is restored to it.
+        let planes = run
+            .hosts()
+            .control_planes()
+            .filter(|host| host.has_joined() || (host.is_selected && self.has_set_up_nodes));
+        let Some(text) = self.text.clone().filter(|_| !run.is_plan() && !planes.is_empty()) else {
+            return Ok(());
+        };
+        let mut record = self.record.clone().unwrap_or_default();
+        if self.started_at.is_none() {
+            let (by, time) = (operator(), cli::rfc3339(SystemTime::now()).to_string());
+            record.changes.extend(self.changes.iter().map(|change| AppliedChange {
+                key: change.key.clone(),
+                class: change.class,
+                before_sha256: digest(&change.before),
+                by: by.clone(),
+                time: time.clone(),
+                is_pending: true,
+            }));
+            record.changes.drain(..record.changes.len().saturating_sub(MAX_CHANGES));
+            self.started_at = Some(time.clone());
+            let (select, parts) = (run.options.select.clone(), self.parts.clone());
+            record = AppliedDocument {
+                document: text,
+                by,
+                time,
+                select,
+                parts,
+                last_part: None,
+                is_finished: false,
+                ..record
+            };
+        }
+        (record.version, record.serial, record.lock) =
+            (AppliedDocument::VERSION, record.serial + 1, read_lock_file(run));
+        edit(&mut record);
+        let file = run
+            .work
+            .write("applied.json", serde_json::to_string(&record).invalid("recording the run")? + "\n")?;
+        self.record = Some(record);
+        // The record is no change that the document asks for, so it is not printed.
+        let count = run.report.change_count;
+        let (result, lines) = run.attempt(|run| run.copy(&planes, &[file], AppliedDocument::PATH))?;
+        (run.report.change_count, self.recorded_count, self.is_incomplete) = (count, count, result.is_err());
+        if result.is_err() {
+            run.report.replay(&lines);
+            let why = "not every control plane has the record of this run";
+            run.report_unchecked(&run.cluster(), "applied-document", why, "repair it, and run this again");
+        }
+        Ok(())
+    }
+}
+
+fn read_lock_file(run: &Run) -> Option<String> {
+    fs::read_to_string(Path::new(&run.document.path).with_extension("lock")).ok()
+}

@@ -1,0 +1,216 @@
+//! Lists and withdraws people's access.
+//!
+//! Kubernetes knows no certificates that it has issued, so each kubeconfig leaves a `ConfigMap` in kube-system with its
+//! user, its groups and its end.
+
+use std::time::{Duration, SystemTime};
+
+use clap::Args as Group;
+use cluster_records::Access;
+use records::{Action, Finding, Severity, Status};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::kubeconfig::api;
+use crate::objects::parse;
+use crate::step::{Result, Step, Stop};
+
+const LABEL: &str = "bareplane-kubeconfig";
+
+#[derive(Group)]
+pub(crate) struct User {
+    /// The user's name
+    user: String,
+}
+
+#[derive(Deserialize)]
+struct List<T> {
+    items: Vec<T>,
+}
+
+#[derive(Deserialize)]
+struct Named {
+    name: String,
+    #[serde(default)]
+    kind: String,
+    namespace: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Binding {
+    metadata: Named,
+    role_ref: Named,
+    subjects: Option<Vec<Named>>,
+}
+
+#[derive(Deserialize)]
+struct ConfigMap {
+    metadata: Named,
+    data: Issued,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Issued {
+    user: String,
+    /// Separated by commas.
+    groups: String,
+    /// In RFC 3339 and UTC, so that the texts sort by time.
+    expires_at: String,
+}
+
+impl Binding {
+    fn path(&self) -> String {
+        match &self.metadata {
+            Named { name, namespace: Some(namespace), .. } => format!("rolebinding/{namespace}/{name}"),
+            Named { name, .. } => format!("clusterrolebinding/{name}"),
+        }
+    }
+
+    fn subjects(&self) -> impl Iterator<Item = &Named> {
+        self.subjects.iter().flatten()
+    }
+
+    fn has_user(&self, user: &str) -> bool {
+        self.subjects().any(|subject| subject.kind == "User" && subject.name == user)
+    }
+}
+
+fn timestamp(time: SystemTime) -> String {
+    format!("{:.19}Z", cli::rfc3339(time).to_string())
+}
+
+fn bindings(step: &Step) -> cli::Result<Vec<Binding>> {
+    Ok(parse::<List<_>>(&api(step, &["get", "clusterrolebindings,rolebindings", "-A", "-o", "json"])?)?.items)
+}
+
+/// Returns the kubeconfigs that are valid, and those that have expired.
+fn kubeconfigs(step: &Step) -> cli::Result<(Vec<ConfigMap>, Vec<ConfigMap>)> {
+    let maps: List<ConfigMap> =
+        parse(&api(step, &["-n", "kube-system", "get", "configmaps", "-l", LABEL, "-o", "json"])?)?;
+    let now = timestamp(SystemTime::now());
+    Ok(maps.items.into_iter().partition(|map| map.data.expires_at > now))
+}
+
+/// Records a new kubeconfig, and forgets those that have expired.
+pub(crate) fn record(step: &Step, user: &str, groups: &[String], validity: Duration) -> Result {
+    for ConfigMap { metadata, .. } in kubeconfigs(step)?.1 {
+        api(step, &["-n", "kube-system", "delete", "--ignore-not-found", "configmap", &metadata.name])?;
+    }
+    let data = json!(Issued {
+        user: user.into(),
+        groups: groups.join(","),
+        expires_at: timestamp(SystemTime::now() + validity)
+    });
+    let name = format!("{LABEL}-{:.12}", files::sha256_hex(data.to_string().as_bytes()));
+    let metadata = json!({"name": name, "namespace": "kube-system", "labels": {LABEL: "issued"}});
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+    Ok(step.feed(&["kubectl", "apply", "-f", "-"], &map.to_string()).map(drop)?)
+}
+
+/// Returns the roles of all users and groups but Kubernetes' own.
+fn survey(step: &Step) -> cli::Result<Vec<Access>> {
+    let (issued, mut list) = (kubeconfigs(step)?.0, Vec::new());
+    for binding in bindings(step)? {
+        for Named { name, kind, .. } in binding.subjects() {
+            let is_system = name.starts_with("system:")
+                || name.starts_with("kubeadm:")
+                || name == "kube-apiserver-kubelet-client";
+            if is_system || kind == "ServiceAccount" {
+                continue;
+            }
+            let (is_user, role, binding) =
+                (kind == "User", Some(binding.role_ref.name.clone()), Some(binding.path()));
+            let (user, group) = (is_user.then(|| name.clone()), (!is_user).then(|| name.clone()));
+            let access = Access { user, group, role, binding, expires_at: None };
+            let holds = |issued: &&Issued| {
+                if is_user { issued.user == *name } else { issued.groups.split(',').any(|it| it == name) }
+            };
+            let holders = issued.iter().map(|map| &map.data).filter(holds);
+            let count = list.len();
+            list.extend(holders.map(|it| Access {
+                user: Some(it.user.clone()),
+                expires_at: Some(it.expires_at.clone()),
+                ..access.clone()
+            }));
+            list.extend((list.len() == count).then_some(access));
+        }
+    }
+    let has_no_role =
+        |map: &ConfigMap| list.iter().all(|access| access.user.as_ref() != Some(&map.data.user));
+    let unbound: Vec<_> = issued.into_iter().filter(has_no_role).map(|map| map.data).collect();
+    list.extend(unbound.into_iter().map(|it| Access {
+        user: Some(it.user),
+        group: None,
+        role: None,
+        binding: None,
+        expires_at: Some(it.expires_at),
+    }));
+    let key = |access: &Access| (access.user.clone(), access.group.clone(), access.binding.clone());
+    list.sort_by_cached_key(|access| (key(access), std::cmp::Reverse(access.expires_at.clone())));
+    list.dedup_by_key(|access| key(access));
+    Ok(list)
+}
+
+pub(crate) fn list(step: &mut Step) -> Result {
+    survey(step)?.iter().try_for_each(|access| Ok(step.out.emit(access)?))
+}
+
+/// Warns of each role that a new kubeconfig of this user has beside that of the binding `own`.
+pub(crate) fn warn_of_other_roles(step: &mut Step, user: &str, own: &str) -> Result {
+    for binding in bindings(step)?.iter().filter(|binding| binding.has_user(user) && binding.path() != own) {
+        let why = format!("every kubeconfig of {user} also has the role {}", binding.role_ref.name);
+        let finding =
+            step.finding("other-role", &why, "if that is not intended, run this with --withdraw first");
+        step.out.emit(&Finding {
+            status: Status::Warn,
+            severity: Severity::Medium,
+            ..finding.with_current(binding.path())
+        })?;
+    }
+    Ok(())
+}
+
+/// Deletes the bindings that cluster-kubeconfig has made for the user, and names the roles that remain.
+pub(crate) fn withdraw(step: &mut Step, User { user }: &User) -> Result {
+    let is_ours = |binding: &Binding| {
+        binding.has_user(user)
+            && binding.subjects().count() == 1
+            && binding.metadata.name == format!("bareplane:{user}:{}", binding.role_ref.name)
+    };
+    let mut roles = survey(step)?;
+    roles.retain(|access| access.user.as_ref() == Some(user));
+    if roles.is_empty() {
+        cli::warn_with_hint(
+            format!("{user} has no role and no kubeconfig"),
+            "`cluster-kubeconfig --list` shows the users",
+        );
+    }
+    for binding in bindings(step)?.into_iter().filter(is_ours) {
+        let Named { name, namespace, .. } = &binding.metadata;
+        let kind = namespace
+            .as_ref()
+            .map_or(vec!["clusterrolebinding"], |namespace| vec!["--namespace", namespace, "rolebinding"]);
+        let delete = [&["delete", "--ignore-not-found"], &kind[..], &[name]].concat();
+        step.change(&binding.path(), Action::Delete, |step| Ok(api(step, &delete).map(drop)?))?;
+        roles.retain(|access| access.binding != Some(binding.path()));
+    }
+    roles.retain(|access| access.role.is_some());
+    for Access { group, role, binding, expires_at, .. } in &roles {
+        let [role, binding, end] =
+            [role, binding, expires_at].map(|text| text.as_deref().unwrap_or_default());
+        let (why, fix) = match group {
+            Some(group) => (
+                format!("{user} keeps the role {role} through the group {group}, until {end}"),
+                "bind another group for the other members, or run `cluster-renew --rotate-ca`",
+            ),
+            None => (
+                format!("{user} keeps the role {role} through a binding of yours"),
+                "remove the user from it",
+            ),
+        };
+        let finding = step.finding("access-remains", &why, fix).with_current(binding);
+        step.out.emit(&finding)?;
+    }
+    if roles.is_empty() { Ok(()) } else { Err(Stop::Status(1)) }
+}
