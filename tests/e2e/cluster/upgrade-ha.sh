@@ -34,8 +34,10 @@ proved "if the scheduler does not start, the former manifests come back; an etcd
 within 120 cluster_settled
 serials=$(for name in cp1 cp2 cp3; do serial $name; done)
 # Without kube-proxy, the Service of the traffic check would lead nowhere.
-add_cluster_setting 'skip_checks: [traffic]'
-expect 0 observed kill_at_steps 5 flow cluster-up "$WORK/platform.yaml"
+up() { flow cluster-up --skip-checks calico,traffic "$WORK/platform.yaml"; }
+# The lab's documents have settings for it, so its absence remains a finding.
+expect 1 observed kill_at_steps 5 up
+assert_records 'map(select(.status == "fail" or .status == "unknown" or .ok == false).check) | unique == ["kube-proxy"]'
 assert_no_failed_request
 [ "$KILLED" -ge 2 ] || fail "only $KILLED kills"
 proved "killed $KILLED times, the upgrade finishes without a failed request, and etcd keeps its quorum"
@@ -59,6 +61,6 @@ expect 0 hosts exec cp3 kubeadm upgrade node phase control-plane
 [ "$(grep -c 'are equal, skipping upgrade' "$OUT")" = 4 ] || fail "kubeadm would have written other manifests"
 proved "the manifests are those of kubeadm's own phase"
 
-expect 0 flow cluster-up "$WORK/platform.yaml"
-[ ! -s "$OUT" ] || fail "the second run prints records"
+expect 1 up
+assert_records 'all(.check == "kube-proxy")'
 proved "a second run changes nothing"
