@@ -49,6 +49,20 @@ for server in mariadb mysql; do
   copy_again names orders && assert_equal_except && assert_failing
   expect 0 copy-diff --wait 0s pipeline.yaml
   proved "$server: cascades, migrations, a swapped table, XA and a purged log end in equal copies"
+  my "CREATE TABLE notes (id int PRIMARY KEY, o int); INSERT INTO notes VALUES (1, 1), (2, 1), (3, 1); CREATE TABLE bücher (id int PRIMARY KEY);
+    INSERT INTO bücher VALUES (1); CREATE TABLE codes (code int NOT NULL, UNIQUE KEY own (code)); INSERT INTO codes VALUES (1); SET GLOBAL sql_select_limit = 2"
+  expect 0 run_steps
+  [ "$(warehouse 'SELECT count(*) FROM notes')" = 3 ] || fail "sql_select_limit cuts a snapshot"
+  my "SET GLOBAL sql_select_limit = DEFAULT; ALTER TABLE notes ADD CONSTRAINT plain FOREIGN KEY (o) REFERENCES orders (id)"
+  expect 0 run_steps
+  ! grep 'copying notes' "$ERR" || fail "a foreign key without an action causes a snapshot"
+  my "ALTER TABLE notes DROP FOREIGN KEY plain; ALTER TABLE notes ADD FOREIGN KEY (o) REFERENCES orders (id) ON DELETE CASCADE; DELETE FROM orders;
+    DROP INDEX own ON codes"
+  mariadb_do "$SOURCE" shop --default-character-set=latin1 -e $'TRUNCATE b\xfccher'
+  expect 0 run_steps
+  assert_failing 'table-stopped database/codes'
+  expect 0 copy-diff --wait 0s --table notes --table bücher pipeline.yaml
+  proved "$server: a limit of SELECT, a later cascade, a dropped key and a statement in Latin-1 leave no wrong copy"
   mariadb_down "$SOURCE" && start_over
 done
 

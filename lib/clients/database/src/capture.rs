@@ -6,6 +6,7 @@
 //! snapshot. The other tables are not affected.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use streaming_records::{Bookmark, LogPosition, Relation, SourceColumns};
 
@@ -13,6 +14,8 @@ use crate::{Batch, Error, ReadOptions, Reader, Result, Url, WaitPolicy, Warning,
 
 /// The size of the changes after which [`ChangeLog::read`] returns.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
+/// The interval at which a snapshot looks for a migration that waits for it.
+const BLOCKING_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The names under which a log is read.
 #[derive(Clone, Debug, Default)]
@@ -93,6 +96,14 @@ pub trait ChangeLog {
         &mut self,
         options: ReadOptions,
     ) -> Result<std::result::Result<(TableSnapshot, Bookmark), Warning>>;
+    /// Fails if a snapshot without the log would show what the log is set up to hide.
+    fn check_whole_copy(&mut self, _options: &ReadOptions) -> Result<()> {
+        Ok(())
+    }
+    /// Returns a problem of the way in which the log is read, once.
+    fn take_warning(&mut self) -> Option<Warning> {
+        None
+    }
     /// Stops publishing a table that is no longer wanted.
     fn release(&mut self, _table: &str) -> Result<()> {
         Ok(())
@@ -141,6 +152,7 @@ pub struct TableSnapshot {
     reader: Reader,
     /// The database, the table and the log position that the records name.
     source: [String; 3],
+    checked_at: Instant,
     /// The columns and the key.
     pub columns: SourceColumns,
     /// What the rows so far lack.
@@ -150,7 +162,13 @@ pub struct TableSnapshot {
 impl TableSnapshot {
     pub(crate) fn new(reader: Reader, source: [&str; 3]) -> Self {
         let columns = reader.typed_columns();
-        Self { reader, source: source.map(str::to_owned), columns, warnings: Vec::new() }
+        Self {
+            reader,
+            source: source.map(str::to_owned),
+            checked_at: Instant::now(),
+            columns,
+            warnings: Vec::new(),
+        }
     }
 
     /// Starts a snapshot that no changes follow. Its records have `lsn` as their position.
@@ -175,8 +193,15 @@ impl TableSnapshot {
     /// Returns the next records, and whether more follow.
     ///
     /// # Errors
-    /// Fails on a database error.
+    /// Fails on a database error, and if a migration waits for this snapshot: all other queries would wait behind it.
     pub fn next_lines(&mut self) -> Result<(Vec<u8>, bool)> {
+        if self.checked_at.elapsed() >= BLOCKING_CHECK_INTERVAL {
+            if self.reader.0.is_blocking()? {
+                return Err(Error::unavailable("it has given way to a migration, and starts again")
+                    .with_code("locked"));
+            }
+            self.checked_at = Instant::now();
+        }
         let (mut rows, mut records) = (Batch::default(), Batch::default());
         let has_more = self.reader.next_batch(&mut rows)?;
         changes::append_snapshot_rows(&rows, self.source.each_ref().map(String::as_str), &mut records);

@@ -21,6 +21,8 @@ pub struct ReadOptions {
     pub after: Option<Vec<Scalar>>,
     /// The rows already emitted, if the read should start slightly before `after`.
     pub overlap: Option<Overlap>,
+    /// Whether to fail if the user may see only some of the rows.
+    pub needs_all_rows: bool,
     /// The maximum number of rows in a batch.
     pub batch_rows: u32,
     /// Decides when to stop waiting for the database.
@@ -35,6 +37,7 @@ impl Default for ReadOptions {
             cursor: Vec::new(),
             after: None,
             overlap: None,
+            needs_all_rows: false,
             batch_rows: 10_000,
             wait_policy: WaitPolicy::default(),
         }
@@ -109,6 +112,10 @@ pub(crate) trait RowSource: std::fmt::Debug {
     fn is_ordered(&self) -> bool;
     fn overlap(&self) -> Option<&Overlap>;
     fn find_null_cursor_column(&mut self) -> Result<Option<String>>;
+    /// Whether another session waits for a lock of this reader.
+    fn is_blocking(&mut self) -> Result<bool> {
+        Ok(false)
+    }
     fn next_batch(&mut self, batch: &mut Batch) -> Result<bool>;
 }
 

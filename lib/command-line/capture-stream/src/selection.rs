@@ -66,6 +66,7 @@ impl<'a> Selection<'a> {
         capture.rules.iter().for_each(|(entry, rules)| resolver.assign_rules(entry, rules));
         resolver.follow_inheritance();
         resolver.follow_renames(hidden, states);
+        resolver.follow_shadows();
         resolver.finish()
     }
 
@@ -108,6 +109,27 @@ fn hides(rules: &TableRules) -> bool {
         )
     };
     !rules.columns.is_empty() || rules.clean.iter().any(is_hiding)
+}
+
+/// The start of the names that pt-online-schema-change and gh-ost, LHM and pg-osc give to their tables.
+const SHADOW_PREFIXES: [&str; 5] = ["_", "lhmn_", "lhma_", "pgosc_st_", "pgosc_at_"];
+const REPACK_SCHEMA: &str = "repack";
+
+fn is_shadow(relation: &Relation) -> bool {
+    relation.schema == REPACK_SCHEMA
+        || SHADOW_PREFIXES.iter().any(|prefix| relation.local_name.starts_with(prefix))
+}
+
+/// `pg_repack` names its tables by the origin's OID, and the others by its name, which they may shorten.
+fn is_shadow_of(shadow: &Relation, origin: &Relation) -> bool {
+    let name = &shadow.local_name;
+    if shadow.schema == REPACK_SCHEMA {
+        return name.rsplit_once('_').is_some_and(|(_, oid)| oid == origin.id);
+    }
+    let is_cut = name.len() >= 63 && name.contains(&format!("_{:.32}", origin.local_name));
+    shadow != origin
+        && shadow.schema == origin.schema
+        && (is_cut || format!("{name}_").contains(&format!("_{}_", origin.local_name)))
 }
 
 fn short_id(relation: &Relation) -> String {
@@ -298,7 +320,34 @@ impl<'a, 'r> Resolver<'a, 'r> {
         }
     }
 
-    /// Withholds each new table that has the ID of a hidden one that is gone.
+    /// Withholds the tables in which an online schema change keeps the rows of a hidden one.
+    fn follow_shadows(&mut self) {
+        for shadow in self.relations.iter().filter(|relation| is_shadow(relation)) {
+            for origin in self.relations.iter().filter(|origin| is_shadow_of(shadow, origin)) {
+                // A former name or parent may hide it.
+                let former = self.selection.hidden.iter().find(|table| table.id == short_id(origin));
+                if let Some(entry) = self
+                    .inherited_entry(origin)
+                    .map(str::to_owned)
+                    .or(former.map(|table| table.entry.clone()))
+                {
+                    self.doubt(
+                        shadow,
+                        &entry,
+                        &format!("it may be a migration's copy of {}, which `{entry}` hides", origin.name),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Returns the entry that hides a relation, or one of which it is a partition.
+    fn inherited_entry(&self, relation: &Relation) -> Option<&'a str> {
+        self.hiding_entry(relation)
+            .or_else(|| self.ancestors(relation).into_iter().find_map(|parent| self.hiding_entry(parent)))
+    }
+
+    /// Withholds each new table that has the ID of a hidden one that is gone, or of its former partition.
     fn follow_renames(&mut self, earlier: &[HiddenTable], states: &BTreeMap<String, TableState>) {
         let capture = self.selection.capture;
         let is_published = |relation: &Relation| {
@@ -308,13 +357,17 @@ impl<'a, 'r> Resolver<'a, 'r> {
         };
         for table @ HiddenTable { entry, name, id } in earlier {
             let is_hiding = capture.tables.contains(entry) || capture.rules.get(entry).is_some_and(hides);
-            if !is_hiding || self.by_name.get(name).is_some_and(|relation| short_id(relation) == *id) {
+            if !is_hiding
+                || self.by_name.get(name).is_some_and(|relation| {
+                    short_id(relation) == *id && self.inherited_entry(relation).is_some()
+                })
+            {
                 continue;
             }
             let mut is_withheld = false;
             for relation in self.relations {
                 if !is_published(relation)
-                    && self.hiding_entry(relation).is_none()
+                    && self.inherited_entry(relation).is_none()
                     && short_id(relation) == *id
                 {
                     is_withheld |= self.doubt(
@@ -332,14 +385,16 @@ impl<'a, 'r> Resolver<'a, 'r> {
         let mut hidden: Vec<_> = self
             .relations
             .iter()
-            .filter(|relation| relation.is_table)
+            .filter(|relation| relation.is_table || !relation.parents.is_empty())
             .filter_map(|table| {
-                let entry = self.hiding_entry(table)?.to_owned();
+                let entry = self.inherited_entry(table)?.to_owned();
                 Some(HiddenTable { entry, name: table.name.clone(), id: short_id(table) })
             })
             .collect();
-        // Tables that are hidden by their names come first.
-        hidden.sort_by_key(|table| wildcard::is_pattern(&table.entry));
+        // Tables that are hidden by their names come first, and partitions last.
+        hidden.sort_by_key(|table| {
+            (self.by_name.get(&table.name).is_some_and(|it| !it.is_table), wildcard::is_pattern(&table.entry))
+        });
         self.selection.hidden.extend(hidden);
         self.selection.hidden.truncate(MAX_HIDDEN_TABLES);
         for relation in self.relations {

@@ -1,6 +1,6 @@
 //! What the capture of many tables stores about each of them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,9 @@ pub struct Fingerprint {
     pub fills: BTreeSet<String>,
     /// The files of the table, which a rewrite replaces.
     pub files: BTreeSet<String>,
+    /// The versions of things that were outside the log for a while if they change, such as a partition's attachment.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, String>,
     /// A hash that changes with any column's definition.
     pub columns: String,
 }

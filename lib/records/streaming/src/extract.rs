@@ -76,6 +76,9 @@ pub struct LogPosition {
     /// failover changes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,
+    /// The time at which the PostgreSQL server had started. A restore changes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_started_at: Option<String>,
     /// The transactions that were read, by which capture continues after a failover: their GTIDs, or in
     /// PostgreSQL the LSN and commit time of the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]

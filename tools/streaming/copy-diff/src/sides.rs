@@ -41,6 +41,7 @@ impl Database {
         let options = ReadOptions {
             table: table.to_owned(),
             columns: columns.to_vec(),
+            needs_all_rows: true,
             wait_policy: self.wait_policy.clone(),
             ..ReadOptions::default()
         };

@@ -70,7 +70,10 @@ pub(crate) fn find_breaking_change(before: &SourceColumns, after: &SourceColumns
         let new = after.type_of(name)?;
         let [old_detail, new_detail] =
             [before, after].map(|table| table.logical_types.get(name).map(ToString::to_string));
-        let is_breaking = !can_hold(new, old) || old_detail != new_detail;
+        let gets_zone = old_detail.as_deref() == Some(r#""local-timestamp""#)
+            && new == "timestamp"
+            && new_detail.is_none();
+        let is_breaking = !gets_zone && (!can_hold(new, old) || old_detail != new_detail);
         is_breaking.then(|| {
             format!(
                 "the column {name} was {}, and is {}",

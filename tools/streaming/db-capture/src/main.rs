@@ -27,6 +27,11 @@
 //! In PostgreSQL, the slot and the publication are named `bareplane_PIPELINE_STEP`. If the user owns the tables, the
 //! step adds them to the publication, except those without a replica identity, whose updates would then fail. Otherwise an
 //! administrator creates the publication. When you remove a capture, drop both: a slot keeps the log for ever.
+//! The slot is read through a replication connection. If a pooler or `max_wal_senders` forbids that, the step warns and polls
+//! it, which decodes the log again for as long as any transaction is open.
+//!
+//! A table is stopped if row security hides rows from the user, or if only snapshots could copy it and would show rows or
+//! columns that the publication leaves out. So is one with a value that is not UTF-8, in a database with `SQL_ASCII`.
 //!
 //! A table whose changes are not all in the log is copied whole instead, after `every` and in each run with `--until`.
 //! This concerns a table without a key, an unlogged or unpublished one, and in `MySQL` one that a foreign key's action or
@@ -43,19 +48,20 @@
 //!
 //! # Migrations
 //! - A new column that is null in all rows is added to the copies.
-//! - The table is copied again after a new column with a default, a wider type, a dropped column, a removed or attached
-//!   partition, a renamed enum label, a replaced table, or changed `rules`. The copies keep a dropped column, as null.
+//! - The table is copied again after a new column with a default, a wider type, a time zone for a timestamp, a dropped
+//!   column, a removed, attached or rewritten partition, a new cascade, a renamed enum label, a replaced table, or changed `rules`. The copies keep a dropped column, as null.
 //! - Another key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
 //!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
 //! - The copies of a dropped or renamed table keep their rows.
 //! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
-//!   `MySQL` and `SQLite` have no IDs of tables, so there it must keep its column names.
+//!   `MySQL` and `SQLite` have no IDs of tables, so there it must keep its column names. So is a detached partition of it, and
+//!   its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.
 //!
-//! All tables are copied again if the slot or the binlog is lost. One is if a sink finds that messages have expired.
+//! All tables are copied again if the slot or the binlog is lost, or the server is restored to an earlier state. One is if a sink finds that messages have expired.
 //! Snapshots are taken one at a time, while the changes of the other tables flow. The table's own changes wait in a
-//! temporary file. An interrupted snapshot starts again.
+//! temporary file. An interrupted snapshot starts again. So does one in PostgreSQL for which a migration waits.
 //!
-//! `resnapshot` only needs Kafka. The source acts on it at once, or in its next run. Readers see the old copy until the new
+//! `resnapshot` only needs Kafka; `--stopped` takes all stopped tables. The source acts on it at once, or in its next run. Readers see the old copy until the new
 //! one is whole.
 //!
 //! # Cleaning
@@ -117,8 +123,11 @@ enum Command {
     /// Have tables copied again, with the columns and the key that they have now
     Resnapshot {
         /// Table to copy; may be repeated
-        #[arg(long, value_name = "TABLE", required = true)]
+        #[arg(long, value_name = "TABLE", required_unless_present = "stopped")]
         table: Vec<String>,
+        /// Copy all tables that are stopped in the source
+        #[arg(long)]
+        stopped: bool,
         #[command(flatten)]
         step: StepArgs,
     },
@@ -175,11 +184,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Check(_) => check::run(&pipeline, capture, &stop, out),
         Command::Run(args) => run::run(&connect()?, args, &stop).map(|()| Answer::Yes),
-        Command::Resnapshot { table, .. } => request_snapshots(&connect()?, table),
+        Command::Resnapshot { table, stopped, .. } => request_snapshots(&connect()?, table, *stopped),
     }
 }
 
-fn request_snapshots(stream: &Stream, tables: &[String]) -> cli::Result {
+fn request_snapshots(stream: &Stream, tables: &[String], with_stopped: bool) -> cli::Result {
     let state = stream.read_state()?;
     let known: Vec<_> = state
         .tables
@@ -194,6 +203,16 @@ fn request_snapshots(stream: &Stream, tables: &[String]) -> cli::Result {
             format!("there are: {}", known.join(", "))
         };
         return Err(Error::invalid("reading --table", format!("the capture has no table {name}")).hint(hint));
+    }
+    let is_stopped = |name: &&&str| with_stopped && state.tables[**name].problem.is_some();
+    let tables: Vec<_> = tables
+        .iter()
+        .cloned()
+        .chain(known.iter().filter(is_stopped).map(|name| (*name).to_owned()))
+        .collect();
+    if tables.is_empty() {
+        cli::info("no table is stopped");
+        return Ok(Answer::Yes);
     }
     let writer = Writer::plain(stream)?;
     tables.iter().try_for_each(|name| writer.put(&Entry::Request(name.clone(), now_ms())))?;

@@ -170,6 +170,9 @@ impl<'a> Run<'a> {
     fn read_log(&mut self) -> Result<bool, Failure> {
         while let Some(log) = &mut self.source.log {
             let progress = log.read(&mut self.followed)?;
+            if let Some(warning) = log.take_warning() {
+                cli::warn_with_hint(warning.message, warning.hint);
+            }
             self.publish_changes()?;
             if progress != Progress::Partial {
                 return Ok(progress == Progress::CaughtUp);

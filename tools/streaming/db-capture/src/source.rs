@@ -104,6 +104,7 @@ impl Source {
         let options = ReadOptions {
             table: table.to_owned(),
             columns: columns.to_vec(),
+            needs_all_rows: true,
             wait_policy: self.wait_policy.clone(),
             ..ReadOptions::default()
         };
@@ -121,6 +122,7 @@ impl Source {
         let options = ReadOptions {
             table: table.to_owned(),
             columns: columns.to_vec(),
+            needs_all_rows: true,
             batch_rows: SNAPSHOT_BATCH_ROWS,
             wait_policy: self.wait_policy.clone(),
             ..ReadOptions::default()
@@ -131,6 +133,7 @@ impl Source {
                 Err(reason) => gap = Some(reason),
             }
         }
+        self.log.as_mut().map_or(Ok(()), |log| log.check_whole_copy(&options))?;
         // Other consumers order records by this position.
         let lsn = self
             .log

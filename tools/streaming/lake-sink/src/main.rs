@@ -184,7 +184,7 @@
 //! A step with `capture` and `--in topics` keeps an Iceberg table for each table of db-capture(1), with its types and
 //! key. Changes are committed after `--roll-age`, and a snapshot replaces all rows in one commit. A table that fails is
 //! named and retried, while the others go on; the status stays 0. A table with the rows of another writer is left
-//! alone. No records are printed.
+//! alone. A row with a substitute also goes to `TOPIC.reject`, and raises its alarm. No records are printed.
 //!
 //! `--check` then also fails for a table that is stopped, lacks rows or has rejects. It fails too for any other table
 //! with a key that was created after messages of its topic had expired, unless `--accept-gap` is given. The copy of a

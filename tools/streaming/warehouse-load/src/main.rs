@@ -160,7 +160,9 @@
 //! value that PostgreSQL cannot hold gets a substitute, with a message. A zero or invalid date is null, or `-infinity`
 //! if the column needs a value. A time outside the day, or an infinite number in a column with limits, is null. Zero
 //! bytes, and bytes that are not UTF-8, are U+FFFD. Without `--reject`, a value in a plain row that is neither of its
-//! column's type nor of the declared one, as `SQLite` allows, is null.
+//! column's type nor of the declared one, as `SQLite` allows, is null. In the copy of a capture, a row with a
+//! substitute also goes to `TOPIC.reject`, and raises its alarm. Views on a column whose type changes are created again,
+//! with their owners, grants, options and comments; a materialized view, or one with a trigger, stops the table.
 //!
 //! # Following the source
 //! In PostgreSQL, the table follows a source that declares its types: `db-extract --into`, through

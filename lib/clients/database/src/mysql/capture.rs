@@ -163,7 +163,13 @@ impl ChangeLog for Binlog {
         Ok(())
     }
 
-    fn check_catalog(&mut self, _tables: &mut Tables) -> Result<Vec<Relation>> {
+    fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<Relation>> {
+        // A switchover makes a primary a replica while it runs.
+        if let Err(error) =
+            CdcOptions::default().check_gaps(Vec::from_iter(gaps::replica_gap(&mut self.connection)?))
+        {
+            tables.values_mut().for_each(|table| table.mark_stale(&error.message));
+        }
         table::list_relations(&mut self.connection, &self.server)
     }
 

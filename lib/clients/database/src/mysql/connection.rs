@@ -36,7 +36,7 @@ const MAX_PACKET_BYTES: usize = 1 << 30;
 /// Makes values independent of the server's configuration, and keeps the server from disconnecting a slow
 /// reader.
 const SESSION_SETTINGS: &str = "SET SESSION time_zone = '+00:00', sql_mode = '', net_write_timeout = 3600, \
-    net_read_timeout = 3600, wait_timeout = 28800, lock_wait_timeout = 10";
+    net_read_timeout = 3600, wait_timeout = 28800, lock_wait_timeout = 10, sql_select_limit = 18446744073709551615";
 
 /// The interval at which an idle server sends heartbeat events.
 const HEARTBEAT_NS: u64 = 100_000_000;

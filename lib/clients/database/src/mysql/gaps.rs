@@ -103,7 +103,7 @@ fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result
 }
 
 /// Finds the gap of a replica or cluster node that does not write replicated changes to its own binlog.
-fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
+pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
     let sql =
         "SHOW GLOBAL VARIABLES WHERE variable_name IN ('log_slave_updates','log_replica_updates','wsrep_on')";
     let settings = connection.query_rows(sql)?;

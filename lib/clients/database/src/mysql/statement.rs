@@ -38,6 +38,21 @@ pub(crate) struct TargetTable<'a> {
 }
 
 impl TargetTable<'_> {
+    /// Whether the statement is an ALTER TABLE or a DROP INDEX of this table.
+    pub(super) fn is_altered_by(self, text: &str) -> bool {
+        let tokens = tokenize(text);
+        let keyword = match &tokens[..] {
+            [first, ..] if first.is_keyword("ALTER") => "TABLE",
+            [first, second, ..] if first.is_keyword("DROP") && second.is_keyword("INDEX") => "ON",
+            _ => return false,
+        };
+        let start =
+            tokens.iter().position(|token| token.is_keyword(keyword)).map_or(tokens.len(), |index| index + 1);
+        let mut parser = Parser { tokens: &tokens[start..], target: self };
+        parser.eat(&["IF", "EXISTS"]);
+        parser.eat_table_name()
+    }
+
     fn is_same_name(&self, name: Option<&str>, expected: &str) -> bool {
         name.is_some_and(|name| name == expected || self.ignores_case && name.to_lowercase() == expected)
     }

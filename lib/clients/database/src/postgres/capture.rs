@@ -1,11 +1,11 @@
-//! Reads the changes of many tables from one replication slot.
+//! Reads the changes of many tables from one replication slot: as a stream, or else by polling it.
 
 mod decoder;
 mod fingerprint;
 mod snapshot;
 
 use std::pin::Pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use streaming_records::{Bookmark, LogPosition, Relation};
@@ -13,8 +13,9 @@ use tokio_postgres::RowStream;
 
 use self::decoder::Decoder;
 use super::changes::{current_flush_lsn, unexpected_response};
-use super::connection::{Connection, READ_COMMITTED, quote_identifier, quote_literal};
+use super::connection::{Connection, quote_identifier, quote_literal};
 use super::pgoutput::{format_lsn, parse_lsn};
+use super::replication::{Event, Replication};
 use super::slot::{self, Slot, map_slot_error};
 use super::{table, timeline};
 use crate::capture::{ChangeLog, LogOptions, MAX_BATCH_BYTES, Progress, TableSnapshot, Tables};
@@ -23,9 +24,21 @@ use crate::{CdcOptions, Error, ReadOptions, Result, Warning};
 
 /// The number of messages after which a query of the slot ends. Each query decodes again from the slot's restart point.
 const MAX_PEEK_MESSAGES: u32 = 200_000;
+/// The bytes by which a record is longer than its message.
+const RECORD_OVERHEAD_BYTES: usize = 200;
+/// The limits of the wait for a confirmation's effect, and the size of a slot below which nobody cares.
+const CONFIRMATION_POLLS: u32 = 10;
+const CONFIRMATION_PAUSE: Duration = Duration::from_millis(5);
+const MIN_AWAITED_BYTES: u64 = 1 << 20;
+/// The time after which the reading of a stream pauses, between two transactions.
+const MAX_READ_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) struct SlotLog {
-    /// The connection for the slot's messages, and the one for all other queries.
+    transport: Transport,
+    /// Why the slot is polled, until the caller has taken it.
+    warning: Option<Warning>,
+    server_started_at: Option<String>,
+    /// The connection for polling the slot, and the one for all other queries.
     log: Connection,
     catalog: Connection,
     cdc: CdcOptions,
@@ -39,6 +52,13 @@ pub(crate) struct SlotLog {
     end_lsn: Option<u64>,
     /// How long the next snapshot waits for the table's open transactions.
     writer_timeout: Duration,
+}
+
+enum Transport {
+    /// Nothing has been read yet.
+    Undecided,
+    Stream(Replication),
+    Polling,
 }
 
 /// A running query of the slot.
@@ -57,7 +77,13 @@ impl SlotLog {
         slot::check_server(&catalog)?;
         let (owns_publication, slot) = (options.publication.is_none(), options.slot);
         let publication = options.publication.unwrap_or_else(|| slot.clone());
+        let rows = catalog.query_rows("SELECT extract(epoch FROM pg_postmaster_start_time())::text", &[])?;
+        let mut decoder = Decoder::new(&server.database);
+        decoder.has_raw_values = slot::value_encoding(&catalog)? != "UTF8";
         let log = Self {
+            transport: Transport::Undecided,
+            warning: None,
+            server_started_at: rows.first().map(|row| row.get(0)),
             log: catalog.open_another()?,
             identity: format!(
                 "{}/{}/{slot}",
@@ -68,7 +94,7 @@ impl SlotLog {
             catalog,
             cdc: CdcOptions { slot, publication, ..CdcOptions::default() },
             owns_publication,
-            decoder: Decoder::new(&server.database),
+            decoder,
             peek: None,
             end_lsn: None,
             writer_timeout: snapshot::MIN_WRITER_TIMEOUT,
@@ -111,7 +137,8 @@ impl SlotLog {
 
     fn usable_slot(&self) -> Result<Slot> {
         let name = &self.cdc.slot;
-        let slot = Slot::find(&self.catalog, name)?.ok_or_else(|| Slot::missing_error(name))?;
+        let mut slot = Slot::find(&self.catalog, name)?.ok_or_else(|| Slot::missing_error(name))?;
+        slot.is_active &= !matches!(self.transport, Transport::Stream(_));
         slot.check_usable(name)?;
         if slot.confirmed_lsn > self.decoder.lsn {
             return Err(lost("the slot is ahead of the stored position"));
@@ -121,13 +148,96 @@ impl SlotLog {
 
     fn start_peek(&self) -> Result<Peek> {
         self.usable_slot()?;
-        self.log.begin(READ_COMMITTED)?;
+        slot::begin_peek(&self.log)?;
         timeline::check_unchanged(&self.log, self.timeline.as_deref())?;
         let rows = self.log.stream_and_commit(&slot::peek_query(&self.cdc, None, Some(MAX_PEEK_MESSAGES)))?;
         Ok(Peek {
             rows: Box::pin(rows.map_err(|error| map_slot_error(error, &self.cdc.slot))?),
             message_count: 0,
         })
+    }
+
+    fn choose_transport(&mut self) -> Result<Transport> {
+        self.usable_slot()?;
+        match Replication::start(
+            &self.catalog,
+            &self.cdc,
+            self.decoder.lsn,
+            slot::value_encoding(&self.catalog)?,
+        ) {
+            // A proxy may have led the new connection to a new primary.
+            Ok(stream) => timeline::check_unchanged(&self.catalog, self.timeline.as_deref())
+                .map(|()| Transport::Stream(stream)),
+            Err(error) if error.is_cancellation() => Err(error),
+            Err(error) => {
+                self.warning = Some(Warning::new(
+                    format!("the slot is polled, since a replication connection fails: {}", error.message),
+                    "connect without a pooler, or raise max_wal_senders; beside a long transaction, polling loads the server",
+                ));
+                Ok(Transport::Polling)
+            }
+        }
+    }
+
+    /// Reads the stream up to `end_lsn`, or for a while.
+    fn read_stream(&mut self, end_lsn: u64, tables: &mut Tables) -> Result<Progress> {
+        let Self { transport: Transport::Stream(stream), decoder, catalog, .. } = self else {
+            return Err(unexpected_response());
+        };
+        let (started_at, was_partial, mut bytes) = (Instant::now(), decoder.is_in_transaction(), 0);
+        if decoder.lsn < end_lsn && !was_partial {
+            stream.request_keepalive();
+        }
+        loop {
+            let is_full = bytes >= MAX_BATCH_BYTES;
+            if decoder.is_in_transaction() {
+                if is_full {
+                    return Ok(Progress::Partial);
+                }
+            } else if decoder.lsn >= end_lsn {
+                return Ok(Progress::CaughtUp);
+            } else if is_full || was_partial || started_at.elapsed() >= MAX_READ_TIME {
+                return Ok(Progress::Behind);
+            }
+            match stream.next(catalog, MAX_READ_TIME)? {
+                Some(Event::Message(message)) => {
+                    decoder.decode(&message, tables, catalog)?;
+                    bytes += message.len() + RECORD_OVERHEAD_BYTES;
+                }
+                Some(Event::Keepalive(lsn)) if !decoder.is_in_transaction() => {
+                    decoder.lsn = decoder.lsn.max(lsn);
+                }
+                Some(Event::Keepalive(_)) => {}
+                // The server may be decoding a large transaction. If it is gone, the other connection tells.
+                None => timeline::check_unchanged(catalog, self.timeline.as_deref())?,
+            }
+        }
+    }
+
+    /// Reads on in a query of the slot, or starts one.
+    fn poll(&mut self, end_lsn: u64, tables: &mut Tables) -> Result<Progress> {
+        let mut peek = match self.peek.take() {
+            Some(peek) => peek,
+            None if end_lsn <= self.decoder.lsn => return Ok(Progress::CaughtUp),
+            None => self.start_peek()?,
+        };
+        let mut bytes = 0;
+        while let Some(row) = self.log.wait(peek.rows.next())? {
+            let row = row.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
+            let message: &[u8] = row.get(0);
+            self.decoder.decode(message, tables, &self.catalog)?;
+            peek.message_count = peek.message_count.saturating_add(1);
+            bytes += message.len() + RECORD_OVERHEAD_BYTES;
+            if bytes >= MAX_BATCH_BYTES {
+                self.peek = Some(peek);
+                return Ok(Progress::Partial);
+            }
+        }
+        self.log.await_commit()?;
+        if peek.message_count < MAX_PEEK_MESSAGES {
+            self.decoder.lsn = self.decoder.lsn.max(end_lsn);
+        }
+        Ok(if end_lsn > self.decoder.lsn { Progress::Behind } else { Progress::CaughtUp })
     }
 }
 
@@ -150,6 +260,7 @@ impl ChangeLog for SlotLog {
         if self.owns_publication && !self.has_publication()? {
             self.catalog.query_text(&format!("CREATE PUBLICATION {}", quote_identifier(publication)))?;
         }
+        Slot::take_over(&self.catalog, name)?;
         if let Some(slot) = Slot::find(&self.catalog, name)? {
             slot.remove(&self.catalog, name)?;
         }
@@ -166,12 +277,19 @@ impl ChangeLog for SlotLog {
         self.decoder.lsn =
             lsn.ok_or_else(|| lost("the stored position belongs to another slot or server"))?;
         self.decoder.last_transaction.clone_from(&position.transactions);
+        Slot::take_over(&self.catalog, &self.cdc.slot)?;
         let slot = self.usable_slot()?;
-        if position.server != self.timeline {
+        let has_failed_over = position.server != self.timeline;
+        // The slot of a restored disk is behind, as is one whose last confirmation was lost.
+        if has_failed_over || slot.confirmed_lsn < self.decoder.lsn {
             self.decoder.lsn = timeline::resume_lsn(&self.log, &self.cdc, position, slot.confirmed_lsn)?;
-            for table in tables.values_mut() {
+            let has_restarted = position
+                .server_started_at
+                .as_ref()
+                .is_some_and(|time| Some(time) != self.server_started_at.as_ref());
+            for table in tables.values_mut().filter(|_| has_failed_over || has_restarted) {
                 if table.bookmark.snapshot.saw_until.as_deref().and_then(parse_lsn) > Some(self.decoder.lsn) {
-                    table.mark_stale("the database has failed over soon after the snapshot");
+                    table.mark_stale("the database has failed over or restarted soon after the snapshot");
                 }
             }
         }
@@ -206,6 +324,16 @@ impl ChangeLog for SlotLog {
         self.start_snapshot(options)
     }
 
+    fn check_whole_copy(&mut self, options: &ReadOptions) -> Result<()> {
+        let table = table::find_table(&self.catalog, &options.table)?;
+        super::publication::check_not_restricted(
+            &self.catalog,
+            &self.cdc.publication,
+            &table,
+            &options.columns,
+        )
+    }
+
     fn release(&mut self, table: &str) -> Result<()> {
         match table::find_table(&self.catalog, table) {
             Err(error) if error.code == Some("no_such_table") => Ok(()),
@@ -215,30 +343,19 @@ impl ChangeLog for SlotLog {
 
     fn read(&mut self, tables: &mut Tables) -> Result<Progress> {
         let end_lsn = self.end_lsn.take().map_or_else(|| current_flush_lsn(&self.catalog), Ok)?;
-        let mut peek = match self.peek.take() {
-            Some(peek) => peek,
-            None if end_lsn <= self.decoder.lsn => return Ok(Progress::CaughtUp),
-            None => self.start_peek()?,
+        if matches!(self.transport, Transport::Undecided) {
+            self.transport = self.choose_transport()?;
+        }
+        let progress = match self.transport {
+            Transport::Stream(_) => self.read_stream(end_lsn, tables)?,
+            _ => self.poll(end_lsn, tables)?,
         };
-        let mut bytes = 0;
-        while let Some(row) = self.log.wait(peek.rows.next())? {
-            let row = row.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
-            let message: &[u8] = row.get(0);
-            self.decoder.decode(message, tables, &self.catalog)?;
-            peek.message_count = peek.message_count.saturating_add(1);
-            // A record is longer than its message.
-            bytes += message.len() + 200;
-            if bytes >= MAX_BATCH_BYTES {
-                (self.peek, self.end_lsn) = (Some(peek), Some(end_lsn));
-                return Ok(Progress::Partial);
-            }
-        }
-        self.log.await_commit()?;
-        if peek.message_count < MAX_PEEK_MESSAGES {
-            self.decoder.lsn = self.decoder.lsn.max(end_lsn);
-        }
-        self.end_lsn = Some(end_lsn).filter(|end| *end > self.decoder.lsn);
-        Ok(if self.end_lsn.is_some() { Progress::Behind } else { Progress::CaughtUp })
+        self.end_lsn = Some(end_lsn).filter(|_| progress != Progress::CaughtUp);
+        Ok(progress)
+    }
+
+    fn take_warning(&mut self) -> Option<Warning> {
+        self.warning.take()
     }
 
     fn position(&self) -> LogPosition {
@@ -246,6 +363,7 @@ impl ChangeLog for SlotLog {
             at: Some(format_lsn(self.decoder.lsn)),
             file: Some(self.identity.clone()),
             server: self.timeline.clone(),
+            server_started_at: self.server_started_at.clone(),
             transactions: self.decoder.last_transaction.clone(),
             ..LogPosition::default()
         }
@@ -253,7 +371,19 @@ impl ChangeLog for SlotLog {
 
     fn confirm(&mut self) -> Result<Option<u64>> {
         let slot = self.usable_slot()?;
-        if slot.confirmed_lsn == self.decoder.lsn {
+        if let Transport::Stream(stream) = &self.transport {
+            stream.confirm(self.decoder.lsn);
+            // The size is known only once the server has moved the slot.
+            let mut slot = slot;
+            for _ in 0..CONFIRMATION_POLLS {
+                if slot.confirmed_lsn == self.decoder.lsn || slot.retained_bytes < MIN_AWAITED_BYTES {
+                    break;
+                }
+                std::thread::sleep(CONFIRMATION_PAUSE);
+                slot = self.usable_slot()?;
+            }
+            return Ok(Some(slot.retained_bytes));
+        } else if slot.confirmed_lsn == self.decoder.lsn {
             return Ok(Some(slot.retained_bytes));
         }
         Slot::advance(&self.log, &self.cdc.slot, self.decoder.lsn, self.timeline.as_deref())?;

@@ -99,6 +99,15 @@ impl Connection {
         Self::open(&self.server, None, TargetSession::Any, &self.wait_policy)
     }
 
+    /// Returns the settings of this connection, with its one host.
+    pub(super) fn server(&self) -> &Server {
+        &self.server
+    }
+
+    pub(super) fn wait_policy(&self) -> &WaitPolicy {
+        &self.wait_policy
+    }
+
     pub(crate) fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
         self.wait_policy.wait(&self.runtime, future)
     }
@@ -227,7 +236,7 @@ impl Connection {
 }
 
 /// Builds the statements that apply the settings to one transaction.
-fn local_settings(server: &Server) -> String {
+pub(super) fn local_settings(server: &Server) -> String {
     let timeouts = TIMEOUTS.into_iter().filter(|(name, _)| server.option(name).is_none());
     let settings = VALUE_FORMATS.into_iter().chain(timeouts).chain([("standard_conforming_strings", "on")]);
     let mut sql: String = settings.map(|(name, value)| format!("SET LOCAL {name} = '{value}'; ")).collect();

@@ -13,6 +13,7 @@ mod pgoutput;
 mod publication;
 mod relations;
 mod replica_identity;
+mod replication;
 mod row_writer;
 mod slot;
 mod table;

@@ -184,6 +184,40 @@ pub(crate) fn check_coverage(
     Ok(Coverage { gaps, unpublished_columns, can_log_full_rows: identity.can_be_full })
 }
 
+/// Fails if reading these columns, or all, would show rows or columns that the publication hides.
+pub(super) fn check_not_restricted(
+    connection: &Connection,
+    publication: &str,
+    table: &Table,
+    columns: &[String],
+) -> Result<()> {
+    // Row filters and column lists exist from PostgreSQL 15.
+    let sql = "SELECT to_jsonb(r) ->> 'prqual' IS NOT NULL, ARRAY(SELECT attname::text FROM pg_catalog.pg_attribute
+            WHERE attrelid = prrelid AND attnum > 0 AND NOT attisdropped
+                AND attnum::text <> ALL (regexp_split_to_array(to_jsonb(r) ->> 'prattrs', '[^0-9]+')))
+        FROM pg_catalog.pg_publication_rel r JOIN pg_catalog.pg_publication p ON p.oid = prpubid AND pubname = $1
+        WHERE prrelid = $2 OR prrelid IN (SELECT relid FROM pg_partition_tree($2::regclass) UNION SELECT relid FROM pg_partition_ancestors($2::regclass))";
+    for row in connection.query_rows(sql, &[&publication, &table.oid])? {
+        let mut hidden: Vec<String> = row.get(1);
+        hidden.retain(|name| columns.is_empty() || columns.contains(name));
+        let (what, hint) = if row.get(0) {
+            (
+                "rows".to_owned(),
+                "exclude it from `tables`, and name a view with the same condition instead; or remove the row filter",
+            )
+        } else if hidden.is_empty() {
+            continue;
+        } else {
+            (hidden.join(", "), "list the published `columns` in its `rules`")
+        };
+        let message = format!(
+            "only snapshots could copy it, and they would show the {what} that the publication {publication} leaves out"
+        );
+        return Err(Error::invalid(message).with_hint(hint));
+    }
+    Ok(())
+}
+
 /// Finds the operations and rows that a publication leaves out.
 fn filter_gaps(
     publication: &str,

@@ -1,6 +1,6 @@
 //! The replication slot, which makes the server retain WAL until it is confirmed.
 
-use super::connection::{Connection, quote_identifier, quote_literal};
+use super::connection::{Connection, READ_COMMITTED, quote_identifier, quote_literal};
 use super::{pgoutput, timeline};
 use crate::changes::CdcOptions;
 use crate::{Error, Result};
@@ -8,13 +8,16 @@ use crate::{Error, Result};
 /// The first `server_version_num` whose standbys can keep a copy of a slot.
 const MIN_VERSION_FOR_FAILOVER: i32 = 170_000;
 
+const TAKEOVER_ATTEMPTS: u32 = 50;
+const TAKEOVER_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+
 pub(super) const RESTART_HINT: &str = "--resnapshot creates the slot anew and reads all rows again";
 
 /// A row of `pg_replication_slots`.
 #[derive(Debug)]
 pub(super) struct Slot {
     plugin: String,
-    is_active: bool,
+    pub(super) is_active: bool,
     is_lost: bool,
     is_of_other_database: bool,
     pub(super) confirmed_lsn: u64,
@@ -69,6 +72,19 @@ impl Slot {
         })
     }
 
+    /// Ends the stream of an earlier run of this user and application, which may be frozen or cut off.
+    pub(super) fn take_over(connection: &Connection, name: &str) -> Result<()> {
+        let sql = "SELECT pg_terminate_backend(pid) FROM pg_catalog.pg_replication_slots JOIN pg_catalog.pg_stat_activity ON pid = active_pid
+            WHERE slot_name = $1 AND backend_type = 'walsender' AND usename = current_user AND application_name = current_setting('application_name')";
+        for _ in 0..TAKEOVER_ATTEMPTS {
+            if connection.query_rows(sql, &[&name])?.is_empty() {
+                break;
+            }
+            std::thread::sleep(TAKEOVER_PAUSE);
+        }
+        Ok(())
+    }
+
     /// Drops the slot, unless it is in use or cannot be this job's.
     pub(super) fn remove(&self, connection: &Connection, name: &str) -> Result<()> {
         self.check_available(name)?;
@@ -109,6 +125,19 @@ impl Slot {
             "--resnapshot reads all rows again; from PostgreSQL 17, sync_replication_slots on the standby keeps a copy",
         )
     }
+}
+
+/// Returns the encoding in which to request the slot's values. `SQL_ASCII` stores any byte, and one that is not UTF-8
+/// would fail the conversion of all tables.
+pub(super) fn value_encoding(connection: &Connection) -> Result<&'static str> {
+    let rows = connection.query_rows("SELECT WHERE current_setting('server_encoding') = 'SQL_ASCII'", &[])?;
+    Ok(if rows.is_empty() { "UTF8" } else { "SQL_ASCII" })
+}
+
+/// Starts the transaction of a query of the slot.
+pub(super) fn begin_peek(connection: &Connection) -> Result<()> {
+    connection.begin(READ_COMMITTED)?;
+    connection.query_text(&format!("SET LOCAL client_encoding = '{}'", value_encoding(connection)?)).map(drop)
 }
 
 /// Builds the query for the slot's pending messages, up to an LSN or about a number of them.

@@ -32,6 +32,9 @@ pub(crate) struct Column {
 
 pub(crate) struct Reader {
     connection: Connection,
+    /// The server's process for it, and a second connection that watches its locks.
+    backend_pid: i32,
+    watcher: Option<Connection>,
     options: ReadOptions,
     columns: Vec<String>,
     source_columns: SourceColumns,
@@ -114,6 +117,11 @@ impl Reader {
         let table = find_table(&connection, &options.table)?;
         lock_unchanged(&connection, &table)?;
         let warnings = row_security_warnings(&connection, &table)?;
+        if let Some(Warning { message, hint }) = warnings.first().filter(|_| options.needs_all_rows) {
+            return Err(Error::invalid(message).with_hint(hint));
+        }
+        let backend_pid =
+            connection.query_rows("SELECT pg_backend_pid()", &[])?.first().map_or(0, |row| row.get(0));
         let table_columns = query_columns(&connection, table.oid)?;
         let find_column = |name: &String| {
             table_columns.iter().find(|column| column.name == *name).ok_or_else(|| {
@@ -165,6 +173,8 @@ impl Reader {
         )?;
         Ok(Self {
             connection,
+            backend_pid,
+            watcher: None,
             options,
             columns,
             output_fields: fields,
@@ -306,6 +316,12 @@ impl RowSource for Reader {
             }
         }
         Ok(None)
+    }
+
+    fn is_blocking(&mut self) -> Result<bool> {
+        let watcher = self.watcher.take().map_or_else(|| self.connection.open_another(), Ok)?;
+        let sql = "SELECT FROM pg_catalog.pg_locks WHERE locktype = 'relation' AND NOT granted AND $1 = ANY (pg_blocking_pids(pid))";
+        Ok(!self.watcher.insert(watcher).query_rows(sql, &[&self.backend_pid])?.is_empty())
     }
 
     fn next_batch(&mut self, batch: &mut Batch) -> Result<bool> {

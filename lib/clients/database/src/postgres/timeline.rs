@@ -1,6 +1,7 @@
-//! Continues change capture after a failover.
+//! Continues change capture after a failover or a restore.
 //!
-//! A promoted standby starts a new timeline, and reuses the LSNs of the WAL that it did not receive. A stored
+//! A promoted standby starts a new timeline, and reuses the LSNs of the WAL that it did not receive. A restored
+//! disk reuses them on the same timeline. A stored
 //! LSN then says nothing about what was delivered. The last delivered transaction does: if the new primary has
 //! it, at the same LSN and time, it has all earlier ones too.
 
@@ -8,7 +9,7 @@ use fault::FaultKind;
 use futures_util::StreamExt;
 use streaming_records::LogPosition;
 
-use super::connection::{Connection, READ_COMMITTED};
+use super::connection::Connection;
 use super::pgoutput::{self, Message};
 use super::slot::{self, RESTART_HINT, map_slot_error};
 use crate::changes::CdcOptions;
@@ -37,7 +38,7 @@ pub(super) fn transaction_id(commit_lsn: u64, commit_time_us: i64) -> String {
     format!("{}@{commit_time_us}", pgoutput::format_lsn(commit_lsn))
 }
 
-/// Returns the LSN from which to continue on a new timeline, whose slot is at `confirmed_lsn`.
+/// Returns the LSN from which to continue on a server that may have another history, and whose slot is at `confirmed_lsn`.
 pub(super) fn resume_lsn(
     connection: &Connection,
     cdc: &CdcOptions,
@@ -45,7 +46,9 @@ pub(super) fn resume_lsn(
     confirmed_lsn: u64,
 ) -> Result<u64> {
     let lost = |reason: &str| {
-        Error::invalid(format!("after a failover, {reason}")).with_code("wal_lost").with_hint(RESTART_HINT)
+        Error::invalid(format!("after a failover or a restore, {reason}"))
+            .with_code("wal_lost")
+            .with_hint(RESTART_HINT)
     };
     let snapshot_lsn = position.saw_until.as_deref().and_then(pgoutput::parse_lsn);
     if snapshot_lsn.is_some_and(|lsn| lsn > confirmed_lsn) {
@@ -55,7 +58,7 @@ pub(super) fn resume_lsn(
     let last_lsn = last.and_then(|id| pgoutput::parse_lsn(id.split_once('@')?.0));
     // A copy of a slot never passes the WAL that its standby has received.
     let Some(last_lsn) = last_lsn.filter(|lsn| *lsn >= confirmed_lsn) else { return Ok(confirmed_lsn) };
-    connection.begin(READ_COMMITTED)?;
+    slot::begin_peek(connection)?;
     let stream = connection.stream_and_commit(&slot::peek_query(cdc, Some(last_lsn + 1), None))?;
     let mut stream = Box::pin(stream.map_err(|error| map_slot_error(error, &cdc.slot))?);
     let (mut is_last, mut end) = (false, None);

@@ -52,6 +52,16 @@ impl ConnectorFactory {
         config.alpn_protocols = if settings.is_direct { vec![b"postgresql".to_vec()] } else { Vec::new() };
         Ok(Self { config: Arc::new(config), requires_tls13: settings.requires_tls13 })
     }
+
+    pub(super) async fn handshake<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+        self,
+        host: &str,
+        stream: S,
+    ) -> io::Result<Stream<S>> {
+        Connector(self, ServerName::try_from(host.to_owned()).map_err(io::Error::other)?)
+            .connect(stream)
+            .await
+    }
 }
 
 pub(super) struct Connector(ConnectorFactory, ServerName<'static>);
@@ -88,11 +98,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Conne
     }
 }
 
+impl<S> Stream<S> {
+    pub(super) fn end_point_hash(&self) -> Option<Vec<u8>> {
+        x509::end_point_hash(self.0.get_ref().1.peer_certificates()?.first()?)
+    }
+}
+
 impl<S: AsyncRead + AsyncWrite + Unpin> tokio_postgres::tls::TlsStream for Stream<S> {
     fn channel_binding(&self) -> ChannelBinding {
-        let certificate = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let hash = certificate.and_then(|certificate| x509::end_point_hash(certificate));
-        hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
+        self.end_point_hash().map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
 }
 

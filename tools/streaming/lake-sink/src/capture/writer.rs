@@ -94,10 +94,20 @@ impl CopyWriter {
     pub(super) fn append(&mut self, rows: &[&str]) -> Result<Rejected> {
         let mut rejected = Vec::new();
         for (index, row) in rows.iter().enumerate() {
-            rejected
-                .extend(self.write(row, TableWriter::append)?.err().map(|error| (index, row_error(error))));
+            let error = self.write(row, TableWriter::append)?.err();
+            rejected.extend(self.defect(error).map(|error| (index, error)));
         }
         Ok(rejected)
+    }
+
+    /// Returns what is wrong with the last row. One with a substitute is in the table, but counts as rejected too.
+    fn defect(&self, error: Option<InvalidRow>) -> Option<RowError> {
+        let substitute = self.fitter.last_substitute.take();
+        let replaced = |(column, description)| InvalidRow {
+            field: Some(column),
+            reason: format!("the copy has a substitute: {description}"),
+        };
+        error.or_else(|| substitute.map(replaced)).map(row_error)
     }
 
     /// Passes a row to `write`. If it does not fit, widens the table or else substitutes values. Returns the accepted row.
@@ -146,7 +156,9 @@ impl CopyWriter {
             match change {
                 Change::Truncate => self.table.reset(),
                 Change::Row(change) => {
-                    rejected.extend(self.apply_change(change)?.err().map(|error| (index, row_error(error))));
+                    self.fitter.last_substitute.take();
+                    let error = self.apply_change(change)?.err();
+                    rejected.extend(self.defect(error).map(|error| (index, error)));
                 }
             }
         }

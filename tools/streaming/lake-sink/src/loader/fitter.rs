@@ -1,6 +1,6 @@
 //! Makes values fit their columns, and warns about those that change.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 
@@ -16,6 +16,8 @@ pub(crate) struct RowFitter {
     tolerance: Tolerance,
     /// The warnings so far, each of which is printed once.
     warnings: RefCell<BTreeSet<String>>,
+    /// The column and the description of the last value that was replaced.
+    pub(crate) last_substitute: Cell<Option<(String, &'static str)>>,
 }
 
 impl RowFitter {
@@ -28,7 +30,7 @@ impl RowFitter {
         });
         let tolerance =
             Tolerance { may_convert, time_columns: time_columns.collect(), ..Tolerance::default() };
-        Self { tolerance, warnings: RefCell::default() }
+        Self { tolerance, warnings: RefCell::default(), last_substitute: Cell::default() }
     }
 
     /// Notes that the rows come from a database table with these columns.
@@ -52,6 +54,7 @@ impl RowFitter {
             if self.warnings.borrow_mut().insert(warning.clone()) {
                 cli::warn(warning);
             }
+            self.last_substitute.set(Some((column, description)));
         }
         Ok(Some(fitted.row))
     }

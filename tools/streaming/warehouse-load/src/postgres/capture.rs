@@ -4,6 +4,7 @@
 //! staging table. It then replaces the rows in one transaction, so that the table keeps its readers, grants and views.
 
 mod rows;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -170,22 +171,26 @@ impl Tables {
             .ok_or_else(|| Error::unavailable(CONTEXT, "another run is loading this snapshot"))
     }
 
-    /// Returns the actions that give a table these columns. One whose type differs must have no values.
-    fn column_actions(&self, topic: &str, wanted: &[Column]) -> cli::Result<Vec<String>> {
+    /// Gives a table these columns. One whose type differs must have no values.
+    fn set_columns(&self, topic: &str, wanted: &[Column]) -> cli::Result<()> {
         let existing = self
             .session
             .describe_table(&format!("{}.{}", self.schema, copy_name(topic)))
             .context(CONTEXT)?
             .columns;
-        let action = |column: &Column| {
+        let (mut actions, mut retyped) = (Vec::new(), Vec::new());
+        for column in wanted {
             let (name, sql_type) = (quote_identifier(&column.name), &column.sql_type);
             match existing.iter().find(|other| other.name == column.name) {
-                None => Some(format!("ADD COLUMN {name} {sql_type}")),
-                Some(other) if other.value_type == column.value_type && !other.is_array => None,
-                Some(_) => Some(format!("ALTER COLUMN {name} TYPE {sql_type} USING NULL")),
+                None => actions.push(format!("ADD COLUMN {name} {sql_type}")),
+                Some(other) if other.value_type == column.value_type && !other.is_array => {}
+                Some(_) => {
+                    actions.push(format!("ALTER COLUMN {name} TYPE {sql_type} USING NULL"));
+                    retyped.push(column.name.as_str());
+                }
             }
-        };
-        Ok(wanted.iter().filter_map(action).collect())
+        }
+        views::without_views(&self.session, &self.target(topic), &retyped, || self.alter(topic, &actions))
     }
 
     /// Returns the actions that give an empty table this primary key.
@@ -228,7 +233,7 @@ impl Tables {
         }
         // Unlike TRUNCATE, this does not block readers.
         self.run(&format!("DELETE FROM {target}"))?;
-        self.alter(topic, &self.column_actions(topic, &source_columns(&columns))?)?;
+        self.set_columns(topic, &source_columns(&columns))?;
         self.alter(topic, &self.key_actions(topic, &columns.key)?)?;
         self.run(&format!(
             "INSERT INTO {target} ({names}) SELECT {names} FROM {staging}; DROP TABLE {staging}"
@@ -290,7 +295,7 @@ impl Copies for Tables {
         if *columns != base.columns {
             let mut added = source_columns(columns);
             added.retain(|column| base.columns.type_of(&column.name).is_none());
-            self.alter(topic, &self.column_actions(topic, &added)?)?;
+            self.set_columns(topic, &added)?;
         }
         RowWriter::new(&self.session, topic, self.target(topic), columns).apply(changes).context(CONTEXT)
     }

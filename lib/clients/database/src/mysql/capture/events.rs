@@ -116,6 +116,12 @@ impl Binlog {
             Some(EventData::ExecuteLoadQueryEvent(query)) => {
                 self.handle_statement(&query.query(), &query.schema(), header.timestamp(), tables)?;
             }
+            Some(EventData::IncidentEvent(_)) => {
+                let wanted = tables.values_mut().filter(|table| self.is_wanted_by(table));
+                wanted.for_each(|table| {
+                    table.mark_stale("the server reports that changes are missing from its log");
+                });
+            }
             Some(EventData::XidEvent(_)) => self.transaction.is_open = false,
             Some(EventData::XaPrepareLogEvent(event)) => {
                 let is_one_phase = event.first() == Some(&1);
@@ -191,9 +197,8 @@ impl Binlog {
         tables: &mut Tables,
     ) -> Result<()> {
         let (schema, ignores_case) = (self.server.database.clone(), self.lowercases_names);
-        let classify = |table: &str| {
-            Statement::classify(text, TargetTable { schema: &schema, table, default_schema, ignores_case })
-        };
+        let target = |table| TargetTable { schema: &schema, table, default_schema, ignores_case };
+        let classify = |table| Statement::classify(text, target(table));
         match classify("") {
             _ if self.transaction.is_uncommitted_alter => {}
             Statement::Begin => (self.transaction.is_open, self.transaction.is_explicit) = (true, true),
@@ -207,7 +212,16 @@ impl Binlog {
                 for (name, table) in tables {
                     match classify(name) {
                         _ if !self.is_wanted_by(table) => {}
-                        Statement::Other => {}
+                        // The statement is in its client's character set.
+                        Statement::Other
+                            if !name.is_ascii() && text.contains(char::REPLACEMENT_CHARACTER) =>
+                        {
+                            table.mark_stale("a statement that is not UTF-8 may have changed it");
+                        }
+                        Statement::Other if !target(name).is_altered_by(text) => {}
+                        Statement::Other if !migration::bypasses_log(text) => {
+                            contain(self.add_columns(name, table), table)?;
+                        }
                         Statement::Truncate => self.write_change(
                             name,
                             &Layout::default(),

@@ -24,6 +24,18 @@ pub(super) fn keeps_rows(statement: &str) -> bool {
     (is_at(0, "ALTER") || is_at(1, "INDEX") || is_at(2, "INDEX")) && !(0..tokens.len()).any(is_risky)
 }
 
+/// Whether an ALTER TABLE that edits no column deletes rows, or makes later changes bypass the log.
+pub(super) fn bypasses_log(statement: &str) -> bool {
+    let tokens = tokenize(statement);
+    let has = |words: &[&str]| {
+        tokens
+            .windows(words.len())
+            .any(|part| part.iter().zip(words).all(|(token, word)| token.is_keyword(word)))
+    };
+    let has_action = has(&["CASCADE"]) || has(&["SET", "NULL"]) || has(&["SET", "DEFAULT"]);
+    has(&["IGNORE", "TABLE"]) || has(&["REFERENCES"]) && has_action || has(&["ENGINE"]) && !has(&["InnoDB"])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

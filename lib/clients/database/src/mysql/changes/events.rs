@@ -80,6 +80,10 @@ impl BinlogSource {
             Some(EventData::ExecuteLoadQueryEvent(query)) => {
                 self.handle_statement(&query.query(), &query.schema(), header.timestamp(), batch)?;
             }
+            Some(EventData::IncidentEvent(_)) => {
+                let error = binlog_purged_error("the server reports that changes are missing from its log");
+                return Err(error.with_hint("--resnapshot reads all rows again"));
+            }
             Some(EventData::XidEvent(_)) => self.transaction.open = false,
             Some(EventData::XaPrepareLogEvent(event)) => self.transaction.handle_xa_prepare(&event)?,
             Some(EventData::TransactionPayloadEvent(payload)) => {

@@ -8,7 +8,7 @@ use super::fingerprint;
 use crate::capture::{Followed, Tables};
 use crate::postgres::connection::Connection;
 use crate::postgres::deferred_key::{self, Change};
-use crate::postgres::pgoutput::{self, Message, OldTuple, Relation, Snapshot, Tuple};
+use crate::postgres::pgoutput::{self, Message, OldTuple, Relation, Snapshot, Tuple, Value};
 use crate::postgres::relations::Relations;
 use crate::postgres::{table, timeline};
 use crate::{Result, json, time};
@@ -19,6 +19,10 @@ pub(super) struct Decoder {
     /// The LSN up to which all transactions were read.
     pub(super) lsn: u64,
     pub(super) last_transaction: Option<String>,
+    /// Whether the server has not checked that the values are UTF-8.
+    pub(super) has_raw_values: bool,
+    /// The last description of each relation. A stream does not repeat it for a table that is followed later.
+    descriptions: HashMap<u32, Relation>,
     /// The table to which each relation belongs; `None` if that is not followed.
     owners: HashMap<u32, Option<Rc<str>>>,
     tables: HashMap<Rc<str>, TableDecoder>,
@@ -37,6 +41,7 @@ struct TableDecoder {
 
 #[derive(Default)]
 struct Transaction {
+    is_open: bool,
     xid: u32,
     commit_lsn: u64,
     /// Whether the slot repeats it, since it is not confirmed yet.
@@ -73,16 +78,33 @@ impl Decoder {
         relations.for_each(|oid| _ = self.owners.remove(&oid));
     }
 
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.transaction.is_open
+    }
+
     pub(super) fn has_ignored(&self, oid: u32) -> bool {
         self.owners.get(&oid).is_some_and(Option::is_none)
     }
 
     pub(super) fn decode(&mut self, message: &[u8], tables: &mut Tables, catalog: &Connection) -> Result<()> {
-        match pgoutput::parse(message)? {
+        let message = pgoutput::parse(message)?;
+        let changed = match &message {
+            Message::Insert(oid, _) | Message::Update(oid, ..) | Message::Delete(oid, _) => {
+                std::slice::from_ref(oid)
+            }
+            Message::Truncate(oids) => oids,
+            _ => &[],
+        };
+        for oid in changed {
+            if let Some(relation) = self.descriptions.get(oid).filter(|_| !self.owners.contains_key(oid)) {
+                self.add_relation(relation.clone(), tables, catalog)?;
+            }
+        }
+        match message {
             Message::Begin { commit_lsn, commit_time_us, xid } => self.begin(commit_lsn, commit_time_us, xid),
             Message::Commit { end_lsn } => {
                 self.write_held_changes(tables);
-                self.lsn = self.lsn.max(end_lsn);
+                (self.lsn, self.transaction.is_open) = (self.lsn.max(end_lsn), false);
             }
             Message::Relation(relation) => self.add_relation(relation, tables, catalog)?,
             Message::Insert(oid, new) => _ = self.write_change(oid, b'c', (None, Some(&new)), tables),
@@ -108,11 +130,13 @@ impl Decoder {
             format!(",\"lsn\":\"{}\",\"tx\":{xid},\"seq\":", pgoutput::format_lsn(commit_lsn)),
             format!(",\"ts\":\"{committed_at}\"}}}}"),
         ];
-        self.transaction = Transaction { xid, commit_lsn, is_repeat, source, ..Transaction::default() };
+        self.transaction =
+            Transaction { is_open: true, xid, commit_lsn, is_repeat, source, ..Transaction::default() };
     }
 
     fn add_relation(&mut self, relation: Relation, tables: &mut Tables, catalog: &Connection) -> Result<()> {
         let oid = relation.oid;
+        self.descriptions.insert(oid, relation.clone());
         let owner = self.owners.get(&oid).cloned().map_or_else(|| find_owner(oid, tables, catalog), Ok)?;
         self.owners.insert(oid, owner.clone());
         let Some((table, name)) = owner.and_then(|name| Some((tables.get(&*name)?, name))) else {
@@ -166,6 +190,12 @@ impl Decoder {
         }
         if op == b't' && oid != table.bookmark.oid {
             table.mark_stale("a partition was truncated");
+        }
+        let old_values = old.map(|(OldTuple::Key(tuple) | OldTuple::Full(tuple))| tuple);
+        let is_invalid =
+            |value: &Value| matches!(value, Value::Text(text) if std::str::from_utf8(text).is_err());
+        if self.has_raw_values && old_values.into_iter().chain(new).flatten().any(is_invalid) {
+            table.mark_stale("a value is not UTF-8");
         }
         if table.stale.is_some() {
             return None;

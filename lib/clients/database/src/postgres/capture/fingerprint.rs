@@ -10,7 +10,8 @@ use crate::postgres::connection::Connection;
 const PARTITION: &str = "the partition with OID ";
 
 /// Reads only the catalog's tables, so that it waits for no lock and shows the transaction's snapshot. A partition was
-/// attached, rather than created, if its row type is from another transaction.
+/// attached, rather than created, if its row type is from another transaction. A relation that no publication names can
+/// be made unlogged for a while, which replaces its files as VACUUM FULL does.
 const QUERY: &str = "WITH RECURSIVE tree(root, oid) AS (
         SELECT oid, oid FROM unnest(string_to_array($2, ',')::oid[]) oid
         UNION ALL SELECT root, inhrelid FROM tree JOIN pg_catalog.pg_inherits ON inhparent = oid
@@ -33,6 +34,10 @@ const QUERY: &str = "WITH RECURSIVE tree(root, oid) AS (
     UNION ALL SELECT root, 'fills', $3 || c.oid
         FROM parts c JOIN pg_catalog.pg_inherits i ON inhrelid = c.oid AND c.oid <> root JOIN pg_catalog.pg_type t ON t.oid = reltype
         WHERE i.xmin::text <> t.xmin::text OR NOT relispartition OR relpersistence <> 'p'
+    UNION ALL SELECT root, 'versions', format('the attachment of %s%s=%s', $3, oid, i.xmin)
+        FROM parts JOIN pg_catalog.pg_inherits i ON inhrelid = oid AND oid <> root
+    UNION ALL SELECT root, 'versions', format('the storage of the relation with OID %s=%s', oid, relfilenode) FROM parts c
+        WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_publication_rel WHERE prrelid = c.oid)
     UNION ALL SELECT root, 'files', relfilenode::text FROM parts
     UNION ALL SELECT root, 'columns', sum(xmin::text::int8 * attnum)::text FROM columns WHERE oid = root GROUP BY root";
 
@@ -57,10 +62,13 @@ pub(super) fn query(
     })?;
     let mut fingerprints = HashMap::<u32, Fingerprint>::new();
     for row in rows {
-        let (fingerprint, fact) = (fingerprints.entry(row.get(0)).or_default(), row.get(2));
+        let (fingerprint, fact) = (fingerprints.entry(row.get(0)).or_default(), row.get::<_, String>(2));
         match row.get(1) {
             "required" => _ = fingerprint.required.insert(fact),
             "fills" => _ = fingerprint.fills.insert(fact),
+            "versions" => fingerprint
+                .versions
+                .extend(fact.split_once('=').map(|(name, version)| (name.into(), version.into()))),
             "files" => _ = fingerprint.files.insert(fact),
             _ => fingerprint.columns = fact,
         }
@@ -86,5 +94,12 @@ pub(super) fn find_unlogged_change(stored: &Fingerprint, current: &Fingerprint) 
     let added = current.fills.difference(&stored.fills).next().map(|fact| format!("{fact} was added"));
     // TRUNCATE and VACUUM FULL replace the files too, but leave the columns alone.
     let was_rewritten = !stored.files.is_subset(&current.files) && stored.columns != current.columns;
-    removed.or(added).or_else(|| was_rewritten.then(|| "a migration has rewritten its rows".to_owned()))
+    let has_other_version =
+        |(name, version): &(&String, &String)| current.versions.get(*name).is_some_and(|now| now != *version);
+    let replaced =
+        stored.versions.iter().find(has_other_version).map(|(name, _)| format!("{name} was replaced"));
+    removed
+        .or(added)
+        .or(replaced)
+        .or_else(|| was_rewritten.then(|| "a migration has rewritten its rows".to_owned()))
 }

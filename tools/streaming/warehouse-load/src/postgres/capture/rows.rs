@@ -1,6 +1,6 @@
 //! Writes the rows and the ordered changes of a captured table, inside an open transaction.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use capture_stream::{Change, Rejected};
 use change_merge::copy_columns;
@@ -33,6 +33,8 @@ pub(super) struct RowWriter<'a> {
     /// The last row of each changed key, which is a list of SQL values; `None` if it is deleted.
     pending: HashMap<String, Option<Row>>,
     rejected: Rejected,
+    /// The column and the reason of a substitute, by the index of its row.
+    substituted: BTreeMap<usize, (String, &'static str)>,
 }
 
 fn fields(row: &[u8]) -> Vec<&[u8]> {
@@ -69,6 +71,7 @@ impl<'a> RowWriter<'a> {
             encoder,
             pending: HashMap::new(),
             rejected: Vec::new(),
+            substituted: BTreeMap::new(),
         }
     }
 
@@ -92,20 +95,25 @@ impl<'a> RowWriter<'a> {
         Ok(self.finish())
     }
 
-    fn finish(self) -> Rejected {
-        self.encoder
-            .substitutions
-            .iter()
-            .for_each(|(column, reason)| cli::warn(format!("{}: {column}: {reason}", self.topic)));
+    /// A row with a substitute is in the table, but counts as rejected too.
+    fn finish(mut self) -> Rejected {
+        let warnings: BTreeSet<_> = self.substituted.values().collect();
+        warnings.iter().for_each(|(column, reason)| cli::warn(format!("{}: {column}: {reason}", self.topic)));
+        self.rejected.iter().for_each(|(index, _)| _ = self.substituted.remove(index));
+        for (index, (column, reason)) in self.substituted {
+            let message = format!("the copy has a substitute: {reason}");
+            self.rejected.push((index, RowError { rule: Some("column"), field: Some(column), message }));
+        }
         self.rejected
     }
 
     fn encode(&mut self, index: usize, json: &str) -> Option<Row> {
         let mut text = Vec::with_capacity(json.len());
-        self.encoder
-            .write(json.as_bytes(), &mut text)
-            .map_err(|error| self.rejected.push((index, error)))
-            .ok()?;
+        let written = self.encoder.write(json.as_bytes(), &mut text);
+        self.substituted.extend(
+            std::mem::take(&mut self.encoder.substitutions).into_iter().map(|substitute| (index, substitute)),
+        );
+        written.map_err(|error| self.rejected.push((index, error))).ok()?;
         Some((index, text))
     }
 

@@ -1,0 +1,379 @@
+//! Reads a slot through the streaming replication protocol, which decodes the log only once.
+//!
+//! The driver cannot open such a connection, so this module logs in with the messages and the SCRAM of
+//! `postgres-protocol`. See "Streaming Replication Protocol" in PostgreSQL's manual.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::select_all;
+use postgres_protocol::authentication::{md5_hash, sasl};
+use postgres_protocol::message::frontend;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::runtime::Builder;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::timeout;
+
+use super::connection::{Connection, local_settings, quote_identifier};
+use super::pgoutput::format_lsn;
+use super::tls::ConnectorFactory;
+use crate::changes::CdcOptions;
+use crate::url::{ChannelBinding, Server, TlsFiles};
+use crate::{Error, Result, hosts};
+
+/// The server closes a connection that is silent for `wal_sender_timeout`, also while the caller is busy.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const CHUNK_BYTES: usize = 256 << 10;
+const MAX_QUEUED_CHUNKS: usize = 16;
+/// The tag and the length.
+const HEADER_BYTES: usize = 5;
+
+trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+
+/// What the server sends.
+pub(super) enum Event {
+    /// A message of `pgoutput`.
+    Message(Bytes),
+    /// All transactions that commit before this LSN have been sent.
+    Keepalive(u64),
+}
+
+/// What the thread of the socket tells the server.
+#[derive(Default)]
+struct Feedback {
+    confirmed_lsn: AtomicU64,
+    is_due: Notify,
+}
+
+/// A running `START_REPLICATION`.
+pub(super) struct Replication {
+    chunks: mpsc::Receiver<io::Result<BytesMut>>,
+    buffer: BytesMut,
+    feedback: Arc<Feedback>,
+    thread: Option<std::thread::JoinHandle<()>>,
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "for map_err")]
+fn network_error(error: io::Error) -> Error {
+    Error::unavailable(error.to_string()).with_code("network")
+}
+
+fn unexpected_message() -> Error {
+    Error::unavailable("the server has sent an unexpected message").with_code("network")
+}
+
+/// Takes the first message from the buffer if it is whole, and returns its tag and body. An error message fails.
+fn take_message(buffer: &mut BytesMut) -> Result<Option<(u8, Bytes)>> {
+    let Some(&[tag, ref length @ ..]) = buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
+    let size = 1 + u32::from_be_bytes(*length) as usize;
+    if size < HEADER_BYTES {
+        return Err(unexpected_message());
+    } else if buffer.len() < size {
+        return Ok(None);
+    }
+    let body = buffer.split_to(size).split_off(HEADER_BYTES).freeze();
+    if tag != b'E' {
+        return Ok(Some((tag, body)));
+    }
+    let field = |code: u8| {
+        String::from_utf8_lossy(
+            body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default(),
+        )
+    };
+    let message = field(b'M').into_owned();
+    Err(match &*field(b'C') {
+        "28000" | "42501" => Error::invalid(message).with_code("auth"),
+        "28P01" => Error { is_wrong_password: true, ..Error::invalid(message).with_code("auth") },
+        // Object not in prerequisite state, undefined object, or a removed WAL segment.
+        "55000" | "42704" | "58P01" => Error::invalid(message).with_code("wal_lost"),
+        code if matches!(code.get(..2), Some("08" | "40" | "53" | "55" | "57" | "58")) => {
+            Error::unavailable(message)
+        }
+        _ => Error::invalid(message),
+    })
+}
+
+/// A connection before its stream starts.
+struct Session {
+    socket: Box<dyn Socket>,
+    buffer: BytesMut,
+    /// The hash of the server's certificate, for channel binding.
+    end_point: Option<Vec<u8>>,
+}
+
+impl Session {
+    async fn connect(server: &Server, files: Option<&TlsFiles>) -> Result<Self> {
+        let host = &server.hosts[0];
+        let socket: Box<dyn Socket> = if host.is_socket() {
+            Box::new(
+                UnixStream::connect(format!("{}/.s.PGSQL.{}", host.name, host.port))
+                    .await
+                    .map_err(network_error)?,
+            )
+        } else {
+            let name = host.address.map_or_else(|| host.name.clone(), |address| address.to_string());
+            let socket = TcpStream::connect((name, host.port)).await.map_err(network_error)?;
+            socket.set_nodelay(true).map_err(network_error)?;
+            Box::new(socket)
+        };
+        let mut session = Self { socket, buffer: BytesMut::new(), end_point: None };
+        let Some(files) = files else { return Ok(session) };
+        if !server.tls.is_direct {
+            let mut request = BytesMut::new();
+            frontend::ssl_request(&mut request);
+            session.socket.write_all(&request).await.map_err(network_error)?;
+            if session.socket.read_u8().await.map_err(network_error)? != b'S' {
+                return Err(super::tls::PARAMETER_NAMES.unsupported_error());
+            }
+        }
+        let connector = ConnectorFactory::new(&server.tls, files)?;
+        let stream = connector
+            .handshake(&host.name, session.socket)
+            .await
+            .map_err(|error| network_error(error).with_code("tls"))?;
+        Ok(Self { end_point: stream.end_point_hash(), socket: Box::new(stream), buffer: BytesMut::new() })
+    }
+
+    async fn send(&mut self, write: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Result<()> {
+        let mut message = BytesMut::new();
+        write(&mut message).map_err(network_error)?;
+        self.socket.write_all(&message).await.map_err(network_error)?;
+        self.socket.flush().await.map_err(network_error)
+    }
+
+    /// Skips messages until one has this tag, and returns its body.
+    async fn receive(&mut self, wanted: u8) -> Result<Bytes> {
+        loop {
+            match take_message(&mut self.buffer)? {
+                Some((tag, body)) if tag == wanted => return Ok(body),
+                None if self.socket.read_buf(&mut self.buffer).await.map_err(network_error)? == 0 => {
+                    return Err(network_error(io::ErrorKind::UnexpectedEof.into()));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the kind and the data of the next message of the authentication.
+    async fn receive_request(&mut self) -> Result<(u32, Bytes)> {
+        let mut body = self.receive(b'R').await?;
+        Ok((body.try_get_u32().map_err(|_| unexpected_message())?, body))
+    }
+
+    async fn log_in(&mut self, server: &Server, encoding: &str) -> Result<()> {
+        let parameters = [
+            ("user", &*server.user),
+            ("database", &server.database),
+            ("replication", "database"),
+            ("client_encoding", encoding),
+            ("application_name", server.application_name.as_deref().unwrap_or("bareplane")),
+        ];
+        let options = server.options.as_deref().map(|options| ("options", options));
+        self.send(|out| frontend::startup_message(parameters.into_iter().chain(options), out)).await?;
+        let password =
+            server.password.as_deref().or(server.hosts[0].password.as_deref()).unwrap_or_default().as_bytes();
+        let (kind, data) = self.receive_request().await?;
+        let can_bind = kind == 10
+            && data.split(|byte| *byte == 0).any(|name| name == sasl::SCRAM_SHA_256_PLUS.as_bytes());
+        let end_point = self.end_point.take().filter(|_| server.channel_binding != ChannelBinding::Disable);
+        if server.channel_binding == ChannelBinding::Require && !(can_bind && end_point.is_some()) {
+            return Err(
+                Error::invalid("the server does not offer channel binding for this login").with_code("auth")
+            );
+        }
+        match (kind, data.first_chunk()) {
+            (0, _) => {}
+            (3, _) => self.send(|out| frontend::password_message(password, out)).await?,
+            (5, Some(salt)) => {
+                let hash = md5_hash(server.user.as_bytes(), password, *salt);
+                self.send(|out| frontend::password_message(hash.as_bytes(), out)).await?;
+            }
+            (10, _) => {
+                let (mechanism, binding) = match end_point {
+                    Some(hash) if can_bind => {
+                        (sasl::SCRAM_SHA_256_PLUS, sasl::ChannelBinding::tls_server_end_point(hash))
+                    }
+                    Some(_) => (sasl::SCRAM_SHA_256, sasl::ChannelBinding::unrequested()),
+                    None => (sasl::SCRAM_SHA_256, sasl::ChannelBinding::unsupported()),
+                };
+                let mut scram = sasl::ScramSha256::new(password, binding);
+                self.send(|out| frontend::sasl_initial_response(mechanism, scram.message(), out)).await?;
+                scram.update(&self.receive_request().await?.1).map_err(network_error)?;
+                self.send(|out| frontend::sasl_response(scram.message(), out)).await?;
+                scram.finish(&self.receive_request().await?.1).map_err(network_error)?;
+            }
+            _ => {
+                return Err(
+                    Error::invalid("the server asks for another kind of authentication").with_code("auth")
+                );
+            }
+        }
+        self.receive(b'Z').await.map(drop)
+    }
+
+    /// Runs a command, and waits for the message with this tag.
+    async fn run(&mut self, command: &str, tag: u8) -> Result<()> {
+        self.send(|out| frontend::query(command, out)).await?;
+        self.receive(tag).await.map(drop)
+    }
+
+    /// Passes on what the server sends, and reports to it, until the receiver is closed.
+    async fn relay(self, chunks: mpsc::Sender<io::Result<BytesMut>>, feedback: &Feedback) {
+        let (mut input, mut output) = tokio::io::split(self.socket);
+        let receive = async {
+            let mut chunk = BytesMut::new();
+            loop {
+                chunk.reserve(CHUNK_BYTES);
+                if input.read_buf(&mut chunk).await? == 0 {
+                    return io::Result::<()>::Err(io::Error::other("the server has closed the connection"));
+                } else if chunks.send(Ok(chunk.split())).await.is_err() {
+                    return Ok(());
+                }
+            }
+        };
+        let report = async {
+            loop {
+                let wants_reply = timeout(STATUS_INTERVAL, feedback.is_due.notified()).await.is_ok();
+                output.write_all(&feedback.status(wants_reply)).await?;
+                output.flush().await?;
+            }
+        };
+        let closed = chunks.closed().map(Ok);
+        let result = select_all([receive.boxed_local(), report.boxed_local(), closed.boxed_local()]).await.0;
+        if let Err(error) = result {
+            return drop(chunks.send(Err(error)).await);
+        }
+        // The server frees the slot before it closes the connection, so the next run finds it free.
+        let close = async {
+            let mut last_words = BytesMut::from(&feedback.status(false)[..]);
+            frontend::terminate(&mut last_words);
+            output.write_all(&last_words).await?;
+            output.flush().await?;
+            tokio::io::copy(&mut input, &mut tokio::io::sink()).await
+        };
+        timeout(CLOSE_TIMEOUT, close).await.ok();
+    }
+}
+
+impl Feedback {
+    /// Returns a standby status update: the written, flushed and applied LSN, and no time.
+    fn status(&self, wants_reply: bool) -> Vec<u8> {
+        let lsn = self.confirmed_lsn.load(Ordering::Relaxed).to_be_bytes();
+        [&b"d\0\0\0\x26r"[..], &lsn, &lsn, &lsn, &[0; 8], &[wants_reply.into()]].concat()
+    }
+}
+
+impl Replication {
+    /// Starts the stream after `lsn`, on the server of `catalog`. Values come in this `encoding`.
+    pub(super) fn start(
+        catalog: &Connection,
+        cdc: &CdcOptions,
+        lsn: u64,
+        encoding: &'static str,
+    ) -> Result<Self> {
+        let server = catalog.server().clone();
+        let command = format!(
+            "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names '{}')",
+            quote_identifier(&cdc.slot),
+            format_lsn(lsn),
+            quote_identifier(&cdc.publication).replace('\'', "''")
+        );
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(network_error)?;
+        let mut session = hosts::negotiate_tls(&server, &server.hosts[0], |files| {
+            let open = async {
+                let mut session = Session::connect(&server, files).await?;
+                session.log_in(&server, encoding).await?;
+                session.run(&local_settings(&server).replace("SET LOCAL ", "SET "), b'Z').await?;
+                session.run(&command, b'W').await.map(|()| session)
+            };
+            catalog
+                .wait_policy()
+                .wait_at_most(&runtime, Some(LOGIN_TIMEOUT), open)?
+                .ok_or_else(hosts::timeout_error)?
+        })?;
+        let ((sender, chunks), feedback) = (mpsc::channel(MAX_QUEUED_CHUNKS), Arc::<Feedback>::default());
+        let (buffer, shared) = (session.buffer.split(), Arc::clone(&feedback));
+        let thread = std::thread::Builder::new()
+            .spawn(move || runtime.block_on(session.relay(sender, &shared)))
+            .map_err(network_error)?;
+        Ok(Self { chunks, buffer, feedback, thread: Some(thread) })
+    }
+
+    /// Returns the next event; `None` if nothing arrives within `patience`.
+    pub(super) fn next(&mut self, catalog: &Connection, patience: Duration) -> Result<Option<Event>> {
+        loop {
+            match take_message(&mut self.buffer)? {
+                Some((b'd', body)) => {
+                    return match (body.first(), body.get(1..).and_then(<[u8]>::first_chunk)) {
+                        // The start and the end of the WAL, and the time, precede the message.
+                        (Some(b'w'), _) if body.len() > 25 => Ok(Some(Event::Message(body.slice(25..)))),
+                        (Some(b'k'), Some(lsn)) => Ok(Some(Event::Keepalive(u64::from_be_bytes(*lsn)))),
+                        _ => Err(unexpected_message()),
+                    };
+                }
+                Some((b'c' | b'C', _)) => {
+                    return Err(Error::unavailable("the server is shutting down").with_code("network"));
+                }
+                Some(_) => {}
+                None => {
+                    let Ok(chunk) = catalog.wait(async { timeout(patience, self.chunks.recv()).await })?
+                    else {
+                        return Ok(None);
+                    };
+                    self.buffer
+                        .extend_from_slice(&chunk.ok_or_else(unexpected_message)?.map_err(network_error)?);
+                }
+            }
+        }
+    }
+
+    /// Lets the server discard the log up to this LSN. It answers with a keepalive.
+    pub(super) fn confirm(&self, lsn: u64) {
+        if self.feedback.confirmed_lsn.swap(lsn, Ordering::Relaxed) != lsn {
+            self.request_keepalive();
+        }
+    }
+
+    pub(super) fn request_keepalive(&self) {
+        self.feedback.is_due.notify_one();
+    }
+}
+
+impl Drop for Replication {
+    fn drop(&mut self) {
+        self.chunks.close();
+        self.thread.take().map(std::thread::JoinHandle::join);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_message_is_taken_only_when_it_is_whole() {
+        let mut buffer = BytesMut::from(&b"d\0\0\0\x06a"[..]);
+        assert_eq!(take_message(&mut buffer).unwrap(), None);
+        buffer.extend_from_slice(b"bE\0\0\0\x12C58P01\0Mgone\0\0");
+        assert_eq!(take_message(&mut buffer).unwrap(), Some((b'd', Bytes::from("ab"))));
+        let error = take_message(&mut buffer).unwrap_err();
+        assert_eq!((&*error.message, error.code), ("gone", Some("wal_lost")));
+    }
+
+    proptest! {
+        #[test]
+        fn no_input_panics(tag: u8, length in 0_u32..12, body: Vec<u8>) {
+            let _ = take_message(&mut BytesMut::from(&[&[tag][..], &length.to_be_bytes(), &body].concat()[..]));
+        }
+    }
+}
