@@ -29,7 +29,7 @@ pub(crate) struct Deletion {
     pub(crate) kept: BTreeSet<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct Claims {
     items: Vec<Claim>,
 }
@@ -99,8 +99,8 @@ impl Deletion {
             return Ok(deletion);
         }
         // The garbage collector deletes a claim with its owner, such as a database of an operator.
-        let claims: Claims =
-            parse(&with_retries(|| step.read(&["kubectl", "get", "pvc", "-A", "-o", "json"]))?)?;
+        let reply = with_retries(|| step.read(&["kubectl", "get", "pvc", "-A", "-o", "json"]))?;
+        let claims = if reply.trim().is_empty() { Claims::default() } else { parse(&reply)? };
         let owners: BTreeSet<_> = claims
             .items
             .iter()
