@@ -7,6 +7,7 @@ polls_per_rejection() {
   local before
   polls() { "$@" socat - /run/haproxy/admin.sock <<<'show activity' | awk '$1 == "loops:" {print $2}'; }
   rejections() { "$@" nft list counter inet rejections seen | awk '$1 == "packets" {print $2}'; }
+  # shellcheck disable=SC2317 # called through the wait below
   has_rejections() { [ "$(rejections "$@")" -ge 20 ]; }
   "$@" nft 'table inet rejections { counter seen {}; chain input { type filter hook input priority -20
     icmp type destination-unreachable counter name seen; }; }'
