@@ -1,6 +1,6 @@
 //! Replaces the cluster's CA and the key that signs the service accounts' tokens, one phase at a time.
 //!
-//! Every node passes a phase before any starts the next, so that nobody presents what another does not trust yet. A
+//! All nodes finish a phase before any starts the next, so no certificate is used before its peers trust the CA. A
 //! phase writes its files whole, and is repeated after an interruption.
 
 use std::path::Path;

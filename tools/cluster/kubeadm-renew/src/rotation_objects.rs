@@ -89,7 +89,7 @@ pub(crate) fn replace(node: &Node, keys: &RotationKeys, deadline: Instant, out: 
             .list::<Object>("/api/v1/secrets", &format!("fieldSelector=type%3D{kind}"), soon())
             .context("listing the Secrets")
     };
-    // Whoever was an administrator may have made a token to join with. kubeadm-certs goes with its token.
+    // Leaked credentials may have been used to create bootstrap tokens. kubeadm-certs is deleted with its token.
     for token in secrets("bootstrap.kubernetes.io%2Ftoken")? {
         delete(&client, &token, "secrets")?;
         out.emit(&node.change(&format!("secret/kube-system/{}", token.metadata.name), Action::Delete))?;

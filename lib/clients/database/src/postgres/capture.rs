@@ -26,7 +26,7 @@ use crate::{CdcOptions, Error, ReadOptions, Result, Warning};
 const MAX_PEEK_MESSAGES: u32 = 200_000;
 /// The bytes by which a record is longer than its message.
 const RECORD_OVERHEAD_BYTES: usize = 200;
-/// The limits of the wait for a confirmation's effect, and the size of a slot below which nobody cares.
+/// The polling of the slot after a confirmation. It is skipped for a slot that retains less than the minimum.
 const CONFIRMATION_POLLS: u32 = 10;
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(5);
 const MIN_AWAITED_BYTES: u64 = 1 << 20;

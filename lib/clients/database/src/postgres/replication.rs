@@ -253,9 +253,9 @@ impl Session {
         }
         // The server frees the slot before it closes the connection, so the next run finds it free.
         let close = async {
-            let mut last_words = BytesMut::from(&feedback.status(false)[..]);
-            frontend::terminate(&mut last_words);
-            output.write_all(&last_words).await?;
+            let mut final_messages = BytesMut::from(&feedback.status(false)[..]);
+            frontend::terminate(&mut final_messages);
+            output.write_all(&final_messages).await?;
             output.flush().await?;
             tokio::io::copy(&mut input, &mut tokio::io::sink()).await
         };
@@ -307,8 +307,8 @@ impl Replication {
         Ok(Self { chunks, buffer, feedback, thread: Some(thread) })
     }
 
-    /// Returns the next event; `None` if nothing arrives within `patience`.
-    pub(super) fn next(&mut self, catalog: &Connection, patience: Duration) -> Result<Option<Event>> {
+    /// Returns the next event; `None` if nothing arrives within `max_wait`.
+    pub(super) fn next(&mut self, catalog: &Connection, max_wait: Duration) -> Result<Option<Event>> {
         loop {
             match take_message(&mut self.buffer)? {
                 Some((b'd', body)) => {
@@ -324,7 +324,7 @@ impl Replication {
                 }
                 Some(_) => {}
                 None => {
-                    let Ok(chunk) = catalog.wait(async { timeout(patience, self.chunks.recv()).await })?
+                    let Ok(chunk) = catalog.wait(async { timeout(max_wait, self.chunks.recv()).await })?
                     else {
                         return Ok(None);
                     };
