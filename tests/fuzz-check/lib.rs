@@ -27,6 +27,7 @@ targets! {
     calico
     certificates
     checkpoint
+    database_replies
     dnf
     dockerfile
     envelope

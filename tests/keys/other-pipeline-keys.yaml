@@ -4,6 +4,7 @@ name: rest
 databases:
   shop: {url: "postgres://app@db/shop"}
   store: {url: "mysql://app@db/store"}
+  other: {url: "jdbc:h2:mem:other", driver: org.h2.Driver, user: app}
 kafka:
   brokers: ["kafka:9092"]
   login: {user: shop, password: env:PASSWORD, ca_file: ca.crt}
@@ -24,6 +25,8 @@ captures:
     publication: live
     prefix: live
     replicas: 1
+    new_tables: approve
+    verify: {load_percent: 5, every: 1h}
     rules: {customers: {columns: [id, phone], clean: [{hash: {fields: [phone], key: env:KEY}}]}}
 sources:
   - {name: orders, from: shop, table: orders, mode: cdc, slot: orders, accept_gaps: true, accept_schema: true, resnapshot: first, to: raw}

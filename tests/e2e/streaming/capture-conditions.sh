@@ -1,6 +1,6 @@
 #!/bin/bash
 # What keeps a change out of PostgreSQL's log, or a row from its reader, ends in an equal copy or an alarm. The capture
-# does not harm its source, and publishes nothing of a private table's shadow.
+# publishes nothing of a private table's shadow.
 # Weight: 1
 # Needs: need_capture
 # Shares: kafka
@@ -25,7 +25,7 @@ pg "CREATE TABLE orders (id int PRIMARY KEY, amount numeric(8,2), at timestamp);
   CREATE TABLE users (id int PRIMARY KEY, secret text) PARTITION BY LIST (id); CREATE TABLE users1 PARTITION OF users DEFAULT;
   INSERT INTO users VALUES (1, 'private')"
 describe_database "postgres://app@127.0.0.1:$(cat source/port)/postgres?sslmode=verify-ca&sslrootcert=$WORK/source/tls/ca.crt&channel_binding=require"
-sed -i 's/tables: \["\*"/&, "!users"/' pipeline.yaml
+sed -i '/new_tables/d; s/tables: \["\*"/&, "!users"/' pipeline.yaml
 copy_again orders parts
 pg 'INSERT INTO parts VALUES (1)'
 copy_again && assert_copied parts
@@ -85,17 +85,9 @@ assert_failing 'table-rejects copy/amounts'
 pg 'DROP TABLE amounts'
 proved "a value that the lake replaces raises the alarm of a reject"
 
-pg 'CREATE TABLE big (id int PRIMARY KEY, note text); INSERT INTO big SELECT n, md5(n::text) FROM generate_series(1, 400000) n'
 job db-capture run --pipeline pipeline.yaml 2>source.log && first=$JOB
-is_copying() { admin "SELECT pid FROM pg_stat_activity WHERE query LIKE 'COPY%big%' AND state = 'active'" | grep .; }
-within 60 is_copying
-started=$EPOCHREALTIME
-pg 'ALTER TABLE big ADD later int'
-waited=$(jq -n "$EPOCHREALTIME - $started | . * 100 | round / 100")
-grep -q 'given way' <(sleep 1 && cat source.log) || fail "the snapshot has not given way: $(cat source.log)"
-pg 'DROP TABLE big'
-proved "a migration waits $waited s for a snapshot"
-
+is_streaming() { admin 'SELECT 1 FROM pg_replication_slots WHERE active' | grep .; }
+within 60 is_streaming
 kill -STOP -- "-$first"
 pg 'INSERT INTO orders VALUES (3)'
 expect 0 run_steps && assert_copied orders

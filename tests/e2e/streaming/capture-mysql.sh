@@ -63,6 +63,16 @@ for server in mariadb mysql; do
   assert_failing 'table-stopped database/codes'
   expect 0 copy-diff --wait 0s --table notes --table bücher pipeline.yaml
   proved "$server: a limit of SELECT, a later cascade, a dropped key and a statement in Latin-1 leave no wrong copy"
+  long=$(printf 'c%.0s' {1..64})
+  my "DROP TABLE codes; CREATE TABLE boxes (id int PRIMARY KEY, xmin int, $long int); INSERT INTO boxes VALUES (1, 2, 3);
+    CREATE TABLE audit (id int PRIMARY KEY); CREATE TRIGGER audited AFTER INSERT ON boxes FOR EACH ROW INSERT INTO audit VALUES (NEW.id)"
+  kafka_topic boxes 3 >/dev/null
+  expect 0 run_steps && assert_stderr 'topic boxes has existed before'
+  my "SET binlog_format = STATEMENT; INSERT INTO boxes VALUES (4, 5, 6)"
+  expect 0 run_steps && expect 0 copy-diff --wait 0s --table boxes --table audit pipeline.yaml
+  if [ $server = mariadb ]; then my 'CREATE TABLE packed (id int PRIMARY KEY, note text COMPRESSED)'; else my 'CREATE TABLE packed (id int PRIMARY KEY, note json); SET GLOBAL binlog_row_value_options = PARTIAL_JSON'; fi
+  expect 0 run_steps && assert_stderr 'packed: only snapshots copy it'
+  proved "$server: a trigger of a logged statement, column names that PostgreSQL lacks, and values that the log encodes leave no wrong copy"
   mariadb_down "$SOURCE" && start_over
 done
 

@@ -33,7 +33,7 @@ pg "UPDATE orders SET amount = -amount; UPDATE orders SET id = id + 100 WHERE id
   ALTER TABLE orders ADD coupon text, ADD unused date; UPDATE orders SET coupon = 'a' WHERE id = 7"
 copy_again keyless
 assert_equal_except
-assert_failing && assert_records 'map(select(.status == "warn").target) == ["database/keyless"]'
+assert_failing && assert_records 'map(select(.status == "warn").target) == ["database/keyless", "verify.database"]'
 expect 0 lake-sink --check --pipeline pipeline.yaml --step copy
 expect 0 copy-diff --wait 0s pipeline.yaml && assert_records 'length == 12'
 [ "$(pg 'SELECT count(*) FROM pg_replication_slots')" = 1 ] || fail "there is not one slot"
@@ -82,7 +82,7 @@ pg "SELECT pg_drop_replication_slot('bareplane_shop_database'); DELETE FROM empt
 copy_again added empty kinds orders parts ranks && assert_equal_except
 proved "expired messages, emptied copies and a lost slot are repaired without a person; an idle table needs nothing"
 
-sed -i 's/# rules:/rules:/' pipeline.yaml
+sed -i '/new_tables/d; s/# rules:/rules:/' pipeline.yaml
 pg "CREATE TABLE customers (id int PRIMARY KEY, name text, card text); INSERT INTO customers VALUES (1, 'a', 'private-1111')"
 copy_again customers
 pg "ALTER TABLE customers ADD iban text; UPDATE customers SET iban = 'private', card = 'private-2222'; CREATE TABLE backup AS TABLE customers;

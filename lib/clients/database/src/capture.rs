@@ -10,11 +10,15 @@ use std::time::{Duration, Instant};
 
 use streaming_records::{Bookmark, LogPosition, Relation, SourceColumns};
 
-use crate::{Batch, Error, ReadOptions, Reader, Result, Url, WaitPolicy, Warning, changes, mysql, postgres};
+use crate::{
+    Batch, Error, ReadOptions, Reader, Result, Scalar, Url, WaitPolicy, Warning, changes, mysql, postgres,
+};
 
 /// The size of the changes after which [`ChangeLog::read`] returns.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
-/// The interval at which a snapshot looks for a migration that waits for it.
+/// The time after which the reading of a backlog pauses, between two transactions.
+pub(crate) const MAX_READ_TIME: Duration = Duration::from_secs(1);
+/// The interval at which a snapshot looks for a migration that waits for it. A short one is left to finish.
 const BLOCKING_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The names under which a log is read.
@@ -64,6 +68,15 @@ impl Followed {
     }
 }
 
+/// The point up to which a log is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Goal {
+    /// The end that the log has now. This costs a query.
+    End,
+    /// The last transaction that the server has sent.
+    Arrived,
+}
+
 /// The point at which a read has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
@@ -71,7 +84,7 @@ pub enum Progress {
     Partial,
     /// Between two transactions, with further ones waiting.
     Behind,
-    /// At or past the end that the log had when the reader was last caught up, or was opened.
+    /// At or past the goal. An end is that of the first read since the reader was last caught up.
     CaughtUp,
 }
 
@@ -109,12 +122,19 @@ pub trait ChangeLog {
         Ok(())
     }
     /// Appends the next changes to their tables.
-    fn read(&mut self, tables: &mut Tables) -> Result<Progress>;
+    fn read(&mut self, tables: &mut Tables, goal: Goal) -> Result<Progress>;
     /// Returns the position after the changes that were read.
     fn position(&self) -> LogPosition;
-    /// Lets the server discard the log up to that position, which the caller has stored. Returns the size of the log
-    /// that it retains for this reader, if it does so.
-    fn confirm(&mut self) -> Result<Option<u64>> {
+    /// Whether the next read repeats the last one, unless that is confirmed.
+    fn needs_confirmation(&self) -> bool {
+        false
+    }
+    /// Lets the server discard the log up to that position, which the caller has stored.
+    fn confirm(&mut self) -> Result<()> {
+        Ok(())
+    }
+    /// Returns the size of the log that the server retains for this reader, if it does so.
+    fn retained_bytes(&mut self) -> Result<Option<u64>> {
         Ok(None)
     }
 }
@@ -127,7 +147,7 @@ pub fn open_log(url: &Url, password: Option<&str>, options: LogOptions) -> Resul
     Ok(match url {
         Url::Postgres(server) => Box::new(postgres::SlotLog::open(server, password, options)?),
         Url::Mysql(server) => Box::new(mysql::Binlog::open(server, password, &options)?),
-        Url::Sqlite(_) => return Err(Error::invalid("SQLite has no log of changes")),
+        _ => return Err(Error::invalid(format!("{} has no log of changes", url.system()))),
     })
 }
 
@@ -152,7 +172,10 @@ pub struct TableSnapshot {
     reader: Reader,
     /// The database, the table and the log position that the records name.
     source: [String; 3],
-    checked_at: Instant,
+    /// The time of the next look for a waiting migration.
+    next_check: Instant,
+    /// The sort values of the last row, after which another read can continue.
+    pub position: Option<Vec<Scalar>>,
     /// The columns and the key.
     pub columns: SourceColumns,
     /// What the rows so far lack.
@@ -165,7 +188,8 @@ impl TableSnapshot {
         Self {
             reader,
             source: source.map(str::to_owned),
-            checked_at: Instant::now(),
+            next_check: Instant::now() + BLOCKING_CHECK_INTERVAL * 3,
+            position: None,
             columns,
             warnings: Vec::new(),
         }
@@ -176,10 +200,7 @@ impl TableSnapshot {
     /// # Errors
     /// See [`Reader::open`].
     pub fn without_log(url: &Url, password: Option<&str>, options: &ReadOptions, lsn: &str) -> Result<Self> {
-        let database = match url {
-            Url::Postgres(server) | Url::Mysql(server) => &server.database,
-            Url::Sqlite(_) => "main",
-        };
+        let database = url.server().map_or("main", |server| &server.database);
         Ok(Self::new(Reader::open(url, password, options.clone())?, [database, &options.table, lsn]))
     }
 
@@ -190,22 +211,29 @@ impl TableSnapshot {
         batch.lines
     }
 
+    /// Returns the record that this snapshot has for a row.
+    pub fn record_of(&self, row: &str) -> Vec<u8> {
+        let (rows, mut records) = (Batch { lines: row.into(), ..Batch::default() }, Batch::default());
+        changes::append_snapshot_rows(&rows, self.source.each_ref().map(String::as_str), &mut records);
+        records.lines
+    }
+
     /// Returns the next records, and whether more follow.
     ///
     /// # Errors
     /// Fails on a database error, and if a migration waits for this snapshot: all other queries would wait behind it.
     pub fn next_lines(&mut self) -> Result<(Vec<u8>, bool)> {
-        if self.checked_at.elapsed() >= BLOCKING_CHECK_INTERVAL {
-            if self.reader.0.is_blocking()? {
-                return Err(Error::unavailable("it has given way to a migration, and starts again")
-                    .with_code("locked"));
+        if Instant::now() >= self.next_check {
+            if self.reader.is_blocking()? {
+                return Err(Error::unavailable("it has given way to a migration").with_code("locked"));
             }
-            self.checked_at = Instant::now();
+            self.next_check = Instant::now() + BLOCKING_CHECK_INTERVAL;
         }
         let (mut rows, mut records) = (Batch::default(), Batch::default());
         let has_more = self.reader.next_batch(&mut rows)?;
         changes::append_snapshot_rows(&rows, self.source.each_ref().map(String::as_str), &mut records);
         self.warnings.append(&mut records.warnings);
+        self.position = rows.position.or(self.position.take());
         Ok((records.lines, has_more))
     }
 }

@@ -8,6 +8,11 @@ use crate::{Batch, Error, ReadOptions, Result, Url, Warning, json};
 #[cfg(not(minimal_build))]
 use crate::{mysql, postgres};
 
+/// A batch of this size ends at the next transaction boundary.
+pub(crate) const SOFT_MAX_BATCH_BYTES: usize = 8 << 20;
+/// A batch of this size ends even inside a transaction.
+pub(crate) const HARD_MAX_BATCH_BYTES: usize = 64 << 20;
+
 /// Settings and resume state for reading a change log.
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
@@ -218,6 +223,10 @@ pub(crate) trait ChangeSource: std::fmt::Debug {
     fn source_columns(&self) -> &SourceColumns;
     fn key(&self) -> Option<&[String]>;
     fn needs_snapshot(&self) -> bool;
+    /// Whether each read is a query that costs the server time.
+    fn is_polling(&self) -> bool {
+        false
+    }
     fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus>;
     fn confirm(&mut self, position: &LogPosition) -> Result<()>;
 }
@@ -240,8 +249,11 @@ impl ChangeStream {
             Url::Mysql(server) => Box::new(mysql::BinlogSource::open(server, password, options, cdc)?),
             #[cfg(minimal_build)]
             Url::Postgres(_) | Url::Mysql(_) => return Err(Error::not_in_minimal_build()),
-            Url::Sqlite(_) => {
-                return Err(Error::invalid("SQLite has no log of changes: snapshot or incremental"));
+            _ => {
+                return Err(Error::invalid(format!(
+                    "{} has no log of changes: snapshot or incremental",
+                    url.system()
+                )));
             }
         }))
     }
@@ -264,6 +276,11 @@ impl ChangeStream {
     /// Returns whether the next batch starts a snapshot. The caller must then discard its stored position first.
     pub fn needs_snapshot(&self) -> bool {
         self.0.needs_snapshot()
+    }
+
+    /// Returns the time to wait after [`PollStatus::Idle`].
+    pub fn idle_pause(&self) -> Duration {
+        Duration::from_millis(if self.0.is_polling() { 500 } else { 100 })
     }
 
     /// Replaces the contents of `batch` with the next changes. A batch that has a log position ends on a

@@ -7,6 +7,7 @@ use streaming_records::SourceColumns;
 const MAX_DECIMAL_DIGITS: i32 = 38;
 
 /// The type in which a sink can store a column, as [`SourceColumns`] names it.
+#[derive(Clone)]
 pub(crate) struct SinkType {
     name: String,
     logical_type: Option<Value>,

@@ -1,4 +1,4 @@
-//! Reads tables of PostgreSQL, `MySQL` and `SQLite` as NDJSON, in an order that allows resuming.
+//! Reads tables of PostgreSQL, `MySQL`, `SQLite`, `ClickHouse` and Redshift as NDJSON, in an order that allows resuming.
 //!
 //! A [`Reader`] reads one table in batches. Each [`Batch`] holds complete lines and the position, a list of
 //! [`Scalar`]s, to resume after. [`Overlap`] drops rows that were already emitted when a run starts slightly
@@ -23,6 +23,8 @@
 //! ```
 
 #[cfg(not(minimal_build))]
+mod analytical;
+#[cfg(not(minimal_build))]
 pub mod capture;
 mod changes;
 mod column_types;
@@ -46,6 +48,9 @@ mod tls;
 mod url;
 mod wait;
 
+#[cfg(not(minimal_build))]
+#[doc(hidden)]
+pub use analytical::clickhouse_array_to_json;
 pub use changes::{
     ACCEPT_KEY_HINT, ACCEPT_SCHEMA_HINT, CdcOptions, ChangeStream, PollStatus, describe_key_change,
     describe_schema_change, is_same_key,
@@ -55,7 +60,10 @@ pub use error::{Error, Result};
 #[doc(hidden)]
 pub use mysql::columns_after_statement;
 pub use overlap::{Overlap, SeenRow};
-pub use reader::{Batch, ReadOptions, Reader, Warning, relations, table_names};
+#[cfg(not(minimal_build))]
+#[doc(hidden)]
+pub use postgres::count_stream_messages;
+pub use reader::{Batch, ReadOptions, Reader, Warning, first_rows_of, relations, table_names};
 pub use sample::{TableMatch, compare_samples, extend_sample};
 pub use scalar::Scalar;
 pub use url::{

@@ -1,12 +1,12 @@
 //! The database-independent interface for reading a table in batches.
 
-use streaming_records::{Relation, SourceColumns, TableSample};
+use streaming_records::{KeyBound, KeyRange, Relation, SourceColumns, TableSample};
 
 use crate::overlap::StartBound;
 use crate::scalar::Scalar;
 use crate::{Error, Overlap, Result, Url, WaitPolicy, sample, sqlite};
 #[cfg(not(minimal_build))]
-use crate::{mysql, postgres};
+use crate::{analytical, mysql, postgres};
 
 /// The table to read, the columns to select and the position to start from.
 #[derive(Clone, Debug)]
@@ -21,6 +21,10 @@ pub struct ReadOptions {
     pub after: Option<Vec<Scalar>>,
     /// The rows already emitted, if the read should start slightly before `after`.
     pub overlap: Option<Overlap>,
+    /// The only rows to read (PostgreSQL, `MySQL`).
+    pub range: Option<KeyRange>,
+    /// The number of rows to skip, to read only the next one (PostgreSQL, `MySQL`).
+    pub only_row_after: Option<u32>,
     /// Whether to fail if the user may see only some of the rows.
     pub needs_all_rows: bool,
     /// The maximum number of rows in a batch.
@@ -37,6 +41,8 @@ impl Default for ReadOptions {
             cursor: Vec::new(),
             after: None,
             overlap: None,
+            range: None,
+            only_row_after: None,
             needs_all_rows: false,
             batch_rows: 10_000,
             wait_policy: WaitPolicy::default(),
@@ -45,6 +51,30 @@ impl Default for ReadOptions {
 }
 
 impl ReadOptions {
+    /// Returns the SQL conditions of the range, with a dialect's quoting of identifiers and of literals.
+    #[cfg(not(minimal_build))]
+    pub(crate) fn range_conditions(
+        &self,
+        identifier: fn(&str) -> String,
+        literal: fn(&str) -> String,
+    ) -> Vec<String> {
+        let Some(KeyRange { column, after, until }) = &self.range else { return Vec::new() };
+        let condition = |(operator, bound): (&str, &Option<KeyBound>)| {
+            let value = match bound.as_ref()? {
+                KeyBound::Int(number) => number.to_string(),
+                KeyBound::Uuid(text) => literal(text),
+            };
+            Some(format!("{} {operator} {value}", identifier(column)))
+        };
+        [(">", after), ("<=", until)].into_iter().filter_map(condition).collect()
+    }
+
+    /// Returns the clause that follows ORDER BY.
+    #[cfg(not(minimal_build))]
+    pub(crate) fn limit_clause(&self) -> String {
+        self.only_row_after.map(|rows| format!(" LIMIT 1 OFFSET {rows}")).unwrap_or_default()
+    }
+
     /// Returns the lower bound for a query with `columns` sort columns, or `None` to start at the first row.
     /// `cursor_group` is passed to the [`Overlap`].
     pub(crate) fn start_bound(
@@ -110,6 +140,10 @@ pub(crate) trait RowSource: std::fmt::Debug {
     /// Returns the first or the last rows up to the resume position, as JSON lines.
     fn sample_rows(&mut self, is_descending: bool) -> Result<Vec<u8>>;
     fn is_ordered(&self) -> bool;
+    /// Returns the column by which rows are sorted first, if the reader can select a range of it.
+    fn first_sort_column(&self) -> Option<&String> {
+        None
+    }
     fn overlap(&self) -> Option<&Overlap>;
     fn find_null_cursor_column(&mut self) -> Result<Option<String>>;
     /// Whether another session waits for a lock of this reader.
@@ -139,9 +173,41 @@ pub fn relations(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) ->
         Url::Postgres(server) => postgres::relations(server, password, wait_policy),
         #[cfg(not(minimal_build))]
         Url::Mysql(server) => mysql::relations(server, password, wait_policy),
+        #[cfg(not(minimal_build))]
+        Url::ClickHouse(_) | Url::Redshift(_) => analytical::connect(url, password, wait_policy)?.relations(),
         #[cfg(minimal_build)]
-        Url::Postgres(_) | Url::Mysql(_) => Err(Error::not_in_minimal_build()),
+        _ => Err(Error::not_in_minimal_build()),
     }
+}
+
+/// Returns the start of a range of `options.table`: about `rows` rows, or all of it. Returns `None` if the table is not
+/// read in the order of that column.
+///
+/// # Errors
+/// See [`Reader::open`].
+pub fn first_rows_of(
+    range: &KeyRange,
+    rows: u32,
+    url: &Url,
+    password: Option<&str>,
+    options: &ReadOptions,
+) -> Result<Option<KeyRange>> {
+    let options = ReadOptions {
+        columns: vec![range.column.clone()],
+        range: Some(range.clone()),
+        only_row_after: Some(rows),
+        ..options.clone()
+    };
+    let (mut reader, mut batch) = (Reader::open(url, password, options)?, Batch::default());
+    if reader.0.first_sort_column() != Some(&range.column) {
+        return Ok(None);
+    }
+    reader.next_batch(&mut batch)?;
+    let mut until = range.until.clone();
+    _ = ndjson::for_each_field(batch.lines.trim_ascii_end(), |_, value| {
+        until = KeyBound::from_json(crate::json::source_text(value));
+    });
+    Ok(Some(KeyRange { until, ..range.clone() }))
 }
 
 /// Reads one table in batches.
@@ -160,8 +226,12 @@ impl Reader {
             Url::Postgres(server) => Box::new(postgres::Reader::open(server, password, options)?),
             #[cfg(not(minimal_build))]
             Url::Mysql(server) => Box::new(mysql::Reader::open(server, password, options)?),
+            #[cfg(not(minimal_build))]
+            Url::ClickHouse(_) | Url::Redshift(_) => {
+                Box::new(analytical::Reader::open(url, password, options)?)
+            }
             #[cfg(minimal_build)]
-            Url::Postgres(_) | Url::Mysql(_) => return Err(Error::not_in_minimal_build()),
+            _ => return Err(Error::not_in_minimal_build()),
         }))
     }
 
@@ -223,6 +293,14 @@ impl Reader {
         batch.lines.clear();
         *batch = Batch { lines: std::mem::take(&mut batch.lines), ..Batch::default() };
         self.0.next_batch(batch)
+    }
+
+    /// Returns whether a migration waits for this reader. All other queries of the table then wait behind it.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn is_blocking(&mut self) -> Result<bool> {
+        self.0.is_blocking()
     }
 
     /// Returns the recently emitted rows, which the next run needs for deduplication.

@@ -18,25 +18,30 @@ type CancelCheck = dyn Fn() -> Option<&'static str> + Send + Sync;
 
 /// Decides when to stop waiting for a server. The default waits forever.
 #[derive(Clone, Default)]
-pub struct WaitPolicy(Option<Arc<CancelCheck>>);
+pub struct WaitPolicy {
+    check: Option<Arc<CancelCheck>>,
+    /// The signal behind the check, for clients that wait by themselves.
+    pub(crate) stop: Option<Arc<process::StopSignal>>,
+}
 
 impl WaitPolicy {
     /// Creates a policy that waits until `check` returns the error code `interrupted` or `deadline`.
     pub fn until(check: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(check)))
+        Self { check: Some(Arc::new(check)), stop: None }
     }
 
     /// Creates a policy that waits until a signal arrives or the deadline passes.
     pub fn until_stop(stop: &Arc<process::StopSignal>) -> Self {
-        let stop = Arc::clone(stop);
-        Self::until(move || {
-            stop.is_requested().then(|| if stop.is_timed_out() { "deadline" } else { "interrupted" })
-        })
+        let signal = Arc::clone(stop);
+        let check = move || {
+            signal.is_requested().then(|| if signal.is_timed_out() { "deadline" } else { "interrupted" })
+        };
+        Self { stop: Some(Arc::clone(stop)), ..Self::until(check) }
     }
 
     /// Returns the error code if waiting should stop.
     pub(crate) fn cancel_reason(&self) -> Option<&'static str> {
-        self.0.as_ref().and_then(|check| check())
+        self.check.as_ref().and_then(|check| check())
     }
 
     /// Runs `future` until it completes or the policy cancels the wait.
@@ -76,7 +81,7 @@ impl WaitPolicy {
 
 impl fmt::Debug for WaitPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "bounded" } else { "for ever" })
+        f.write_str(if self.stop.is_some() || self.check.is_some() { "bounded" } else { "for ever" })
     }
 }
 

@@ -67,12 +67,16 @@ pub fn clean(rules: &[Rule], columns: &SourceColumns, lines: Vec<u8>) -> cli::Re
     Ok(Cleaned { lines: output.stdout, rejects })
 }
 
-/// Removes all but these columns from a rejected change, whose topic has the same readers as the cleaned ones.
+/// Removes all but these columns from a rejected row or change, whose topic has the same readers as the cleaned ones.
 fn redact(reject: &mut Reject, columns: &[&str]) {
     type Object = BTreeMap<String, Box<RawValue>>;
     let redacted = |change: Box<RawValue>| {
+        let is_change = message::change::is_change(change.get().as_bytes());
         let mut change: Object = serde_json::from_str(change.get()).ok()?;
-        for (_, image) in change.iter_mut().filter(|(name, _)| matches!(name.as_str(), "before" | "after")) {
+        change.retain(|name, _| is_change || columns.contains(&name.as_str()));
+        for (_, image) in
+            change.iter_mut().filter(|(name, _)| is_change && matches!(name.as_str(), "before" | "after"))
+        {
             if let Some(mut row) = serde_json::from_str::<Option<Object>>(image.get()).ok()? {
                 row.retain(|name, _| columns.contains(&name.as_str()));
                 *image = to_raw_value(&row).ok()?;

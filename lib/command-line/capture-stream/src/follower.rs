@@ -21,11 +21,12 @@ use crate::{
 /// The size of the waiting messages at which the table with the most is written.
 const MAX_PENDING_BYTES: usize = 32 << 20;
 /// The time for which messages are read, before the timers are looked at.
-const READ_TIME: Duration = Duration::from_millis(500);
+const READ_TIME: Duration = Duration::from_millis(100);
 /// The time without a message, although some are expected, after which the consumer is replaced.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of commit intervals after which the copies are checked for having been dropped or emptied.
 const COMMITS_PER_CHECK: u32 = 15;
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 const CONTEXT: &str = "reading the tables' topics";
 
 /// The settings of [`follow`].
@@ -109,6 +110,7 @@ impl Topic {
                 .as_ref()
                 .map(|stored| (stored.position.snapshot, stored.rejected))
                 .unwrap_or_default();
+            status.offset = table.stored.as_ref().map(|stored| stored.offset);
             status.gap = status.gap.filter(|snapshot| *snapshot >= status.snapshot);
             if self.is_at_eof && table.pending_bytes == 0 && !table.is_in_snapshot {
                 status.problem = None;
@@ -167,7 +169,10 @@ impl Follower<'_> {
                 self.add_tables()?;
             }
             if is_planning && !is_bounded {
-                self.reopen_tables(is_due(&mut checked_at, commit_interval * COMMITS_PER_CHECK))?;
+                self.reopen_tables(is_due(
+                    &mut checked_at,
+                    MIN_CHECK_INTERVAL.max(commit_interval * COMMITS_PER_CHECK),
+                ))?;
             }
             if self.needs_consumer {
                 consumer = self.open_consumer()?;

@@ -17,7 +17,13 @@ const INCOMPLETE: Rule = Rule::new(TOOL, "copy-incomplete", Severity::High, "the
 const COPYING: Rule =
     Rule::new(TOOL, "table-copying", Severity::Low, "the table is being copied").fix("wait");
 const LIMITED: Rule = Rule::new(TOOL, "table-limit", Severity::Low, "the table's copies have a limit");
+const DIFFERS: Rule = Rule::new(TOOL, "copy-differs", Severity::High, "the copy had other rows than its table")
+    .fix("these rows are copied again, and the next comparison ends the alarm; find what bypasses the log, or writes to the copy");
+const PROVEN: Rule =
+    Rule::new(TOOL, "copy-proven", Severity::Low, "a comparison must find the copy equal to its table");
 
+/// The age at which a proof is overdue, unless the document's pause is longer.
+const MAX_PROOF_AGE_MS: u64 = 7 * 86_400_000;
 const DEFAULT_SLOT_MAX: Size = Size { bytes: 10 << 30 };
 /// The least time without a heartbeat that counts: three of them.
 const MIN_SILENCE_MS: u64 = 30_000;
@@ -41,7 +47,11 @@ impl Stream<'_> {
                 .want(format!("at most {max}"));
         }
         state.tables.iter().for_each(|(name, table)| report.check_table(name, table));
-        sinks.for_each(|sink| report.check_sink(sink.name()));
+        let sinks: Vec<_> = sinks.map(Sink::name).collect();
+        sinks.iter().for_each(|sink| report.check_sink(sink));
+        if let Some(verify) = self.capture.verify.filter(|_| !sinks.is_empty()) {
+            report.check_comparisons(&sinks, MAX_PROOF_AGE_MS.max(verify.every.ms.saturating_mul(2)));
+        }
         report.findings
     }
 
@@ -151,6 +161,41 @@ impl Report<'_> {
                 self.add(&COPYING, Status::Warn, &target, "the last snapshot is not loaded yet");
             }
             self.add_rejects(&target, name, &table.topic, copy.rejected);
+        }
+    }
+
+    fn check_comparisons(&mut self, sinks: &[&str], max_age_ms: u64) {
+        let (state, step) = (self.state, self.stream.capture.verifier_name());
+        if state.verifier.heartbeat.at_ms == 0 && !state.failures.contains_key(&step) {
+            self.add(&PROVEN, Status::Warn, &step, "the comparison has never run")
+                .fix("start this step: copy-diff --follow");
+            return;
+        }
+        self.check_heartbeat(&step, state.verifier.heartbeat);
+        for (name, table) in state.tables.iter().filter(|(_, table)| table.dropped_at_ms.is_none()) {
+            for sink in sinks {
+                let target = format!("{sink}/{name}");
+                let comparison =
+                    state.comparisons.get(&((*sink).to_owned(), name.clone())).cloned().unwrap_or_default();
+                let difference = table.verdicts.get(*sink).and_then(|verdict| verdict.difference.as_ref());
+                if let Some((_, keys)) =
+                    difference.filter(|(found_at_ms, _)| Some(*found_at_ms) > comparison.proven_at_ms)
+                {
+                    self.add(&DIFFERS, Status::Fail, &target, keys);
+                } else if let Some(problem) = &comparison.problem {
+                    self.add(&PROVEN, Status::Warn, &target, &problem.message).fix.clone_from(&problem.fix);
+                } else if let Some(proven_at_ms) = comparison.proven_at_ms {
+                    let mut text = "last proven at ".to_owned();
+                    values::time::write_rfc3339((proven_at_ms / 1000 * 1_000_000).cast_signed(), &mut text);
+                    if now_ms().saturating_sub(proven_at_ms) > max_age_ms {
+                        self.add(&PROVEN, Status::Warn, &target, text).fix("raise verify.load_percent");
+                    } else {
+                        self.add(&PROVEN, Status::Pass, &target, text);
+                    }
+                } else if table.bookmark.is_some() {
+                    self.add(&PROVEN, Status::Warn, &target, "not proven yet").fix("wait");
+                }
+            }
         }
     }
 

@@ -9,10 +9,13 @@
 //! and repaired from anywhere.
 //!
 //! [`Selection`] compares the table names of the document with the database, and [`ColumnTrace`] the column names.
-//! [`follow`] keeps a sink's [`Copies`] up to date, and [`Stream::findings`] judges the state.
+//! [`follow`] keeps a sink's [`Copies`] up to date, and [`Stream::findings`] judges the state. A [`Comparison`]
+//! proves a copy, with the hashes of a [`Digester`].
 
 mod cleaning;
 mod column_trace;
+mod comparison;
+mod digest;
 mod follower;
 mod health;
 mod marks;
@@ -23,11 +26,13 @@ mod stream;
 
 pub use cleaning::{Cleaned, clean, cleaned_columns};
 pub use column_trace::ColumnTrace;
+pub use comparison::{Comparison, Pass, Suspects, Verdict, VerifierState};
+pub use digest::Digester;
 pub use follower::{Change, Copies, CopyState, FollowOptions, Rejected, follow};
 pub use marks::{Marks, Position};
 pub use selection::{Decision, Selection};
 pub use state::{
-    CopyStatus, Entry, Heartbeat, HiddenTable, Problem, SinkState, SourceState, State, StateReader,
-    TableState, now_ms,
+    CopyStatus, Entry, Heartbeat, HiddenTable, PartialSnapshot, Problem, SinkState, SourceState, State,
+    StateReader, TableState, now_ms,
 };
-pub use stream::{HEARTBEAT_INTERVAL, MAX_MESSAGE_BYTES, Stream, Writer, copy_name};
+pub use stream::{HEARTBEAT_INTERVAL, MAX_MESSAGE_BYTES, Stream, Writer, copy_name, warehouse_column};

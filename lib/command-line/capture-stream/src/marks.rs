@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 use streaming_records::SourceColumns;
 
 pub(crate) const POSITION_HEADER: &[u8] = b"bareplane.position";
-pub(crate) const COLUMNS_HEADER: &[u8] = b"bareplane.columns";
 
 /// The place of a message among those of its table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -49,7 +48,7 @@ impl Marks {
         for (name, value) in headers {
             match name {
                 POSITION_HEADER => position = value,
-                COLUMNS_HEADER => columns = Some(serde_json::from_slice(value?).ok()?),
+                SourceColumns::HEADER => columns = Some(serde_json::from_slice(value?).ok()?),
                 _ => {}
             }
         }

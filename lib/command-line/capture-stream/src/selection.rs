@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use pipeline::clean::Rule;
 use pipeline::{Capture, TableRules};
 use streaming_records::Relation;
 use values::wildcard;
@@ -92,23 +91,6 @@ impl<'a> Selection<'a> {
         }
         .unwrap_or(&NO_RULES)
     }
-}
-
-/// Whether rules keep any column or row from being published.
-fn hides(rules: &TableRules) -> bool {
-    let is_hiding = |rule: &Rule| {
-        matches!(
-            rule,
-            Rule::Mask(_)
-                | Rule::Hash(_)
-                | Rule::Drop(_)
-                | Rule::Keep(_)
-                | Rule::Discard(_)
-                | Rule::Purge(_)
-                | Rule::Jq(_)
-        )
-    };
-    !rules.columns.is_empty() || rules.clean.iter().any(is_hiding)
 }
 
 /// The start of the names that pt-online-schema-change and gh-ost, LHM and pg-osc give to their tables.
@@ -262,7 +244,9 @@ impl<'a, 'r> Resolver<'a, 'r> {
     fn assign_rules(&mut self, entry: &'a str, rules: &'a TableRules) {
         let Some(relation) = self.find_name(entry) else {
             self.report_missing(entry);
-            for relation in if hides(rules) { find_meant(entry, self.relations) } else { Vec::new() } {
+            for relation in
+                if rules.hides_anything() { find_meant(entry, self.relations) } else { Vec::new() }
+            {
                 self.doubt(
                     relation,
                     entry,
@@ -286,7 +270,9 @@ impl<'a, 'r> Resolver<'a, 'r> {
     /// Returns the entry by which a relation is hidden in whole or in part.
     fn hiding_entry(&self, relation: &Relation) -> Option<&'a str> {
         let matches = self.matches.get(&*relation.name)?;
-        matches.exclusion.or(matches.rules.filter(|(_, rules)| hides(rules)).map(|(entry, _)| entry))
+        matches
+            .exclusion
+            .or(matches.rules.filter(|(_, rules)| rules.hides_anything()).map(|(entry, _)| entry))
     }
 
     fn ancestors(&self, relation: &Relation) -> Vec<&'r Relation> {
@@ -356,7 +342,8 @@ impl<'a, 'r> Resolver<'a, 'r> {
                 .is_some_and(|state| !state.topic.is_empty() && state.dropped_at_ms.is_none())
         };
         for table @ HiddenTable { entry, name, id } in earlier {
-            let is_hiding = capture.tables.contains(entry) || capture.rules.get(entry).is_some_and(hides);
+            let is_hiding = capture.tables.contains(entry)
+                || capture.rules.get(entry).is_some_and(TableRules::hides_anything);
             if !is_hiding
                 || self.by_name.get(name).is_some_and(|relation| {
                     short_id(relation) == *id && self.inherited_entry(relation).is_some()

@@ -7,12 +7,16 @@ use cli::{Context, Error};
 use fault::FaultKind;
 use kafka::{Consumer, Event, Isolation, TopicPartition};
 use serde::{Deserialize, Serialize};
-use streaming_records::{Bookmark, LogPosition, SourceColumns};
+use streaming_records::{Bookmark, Checkpoint, KeyRange, LogPosition, SourceColumns};
 
-use crate::{Position, Stream};
+use crate::{Comparison, Position, Stream, Verdict, VerifierState};
 
 /// The version of the entries, and of a copy's state.
 pub(crate) const FORMAT_VERSION: u32 = 1;
+
+/// The start of the key of each kind of entry. Other messages are ignored.
+const KINDS: [&str; 9] =
+    ["source", "table", "sink", "request", "failure", "verifier", "comparison", "checkpoint", "overlap"];
 
 /// Returns the time in milliseconds since 1970.
 pub fn now_ms() -> u64 {
@@ -117,6 +121,37 @@ pub struct TableState {
     pub rejected: u64,
     /// The time at which it was found to be dropped.
     pub dropped_at_ms: Option<u64>,
+    /// Whether it has appeared after the first run, and has not been published yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
+    /// The snapshot that is being taken, if the next run can continue it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partial: Option<PartialSnapshot>,
+    /// The answer to the last suspects of each sink's comparison.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub verdicts: BTreeMap<String, Verdict>,
+}
+
+/// The progress of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PartialSnapshot {
+    /// Its ID.
+    pub id: u64,
+    /// The ID of the request that it serves.
+    pub request: u64,
+    /// A hash of the document's settings for it.
+    pub settings: String,
+    /// Its last record so far. That waits, since the last one of a snapshot is marked.
+    pub last_record: String,
+    /// For a table that is followed in the log: the last chunk that was published, and its bookmark.
+    pub chunk: Option<(KeyRange, Bookmark)>,
+    /// For any other table: the sort values of the last row.
+    pub after: Option<Vec<serde_json::Value>>,
+    /// The offset from which the topic of held changes has those of this snapshot, and their number.
+    pub held_changes: (i64, u64),
+    /// The limits of the copies.
+    pub notes: Vec<Problem>,
 }
 
 /// The progress of a sink.
@@ -143,6 +178,9 @@ pub struct CopyStatus {
     pub problem: Option<Problem>,
     /// The number of rows that were rejected since that snapshot started.
     pub rejected: u64,
+    /// The offset after the last message that it has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offset: Option<i64>,
 }
 
 /// A message of the state topic. It replaces the earlier ones of its kind and name.
@@ -159,6 +197,14 @@ pub enum Entry {
     Request(String, u64),
     /// The error that has ended a step, with its time.
     Failure(String, u64, Problem),
+    /// The progress of the step that compares the copies.
+    Verifier(VerifierState),
+    /// The comparison of a copy, by its sink and table; `None` forgets it.
+    Comparison(String, String, Option<Box<Comparison>>),
+    /// The position of an entry of `sources`, without the rows of its overlap, and the number of their parts.
+    Checkpoint(Box<Checkpoint>, usize),
+    /// A part of those rows, by its number; an empty one is removed.
+    Overlap(usize, Vec<(i64, String)>),
 }
 
 /// A value with the version of its format.
@@ -190,6 +236,18 @@ impl Entry {
             Self::Sink(name, _) => format!("sink/{name}"),
             Self::Request(name, _) => format!("request/{name}"),
             Self::Failure(name, ..) => format!("failure/{name}"),
+            Self::Verifier(_) => "verifier/".to_owned(),
+            Self::Comparison(sink, table, _) => format!("comparison/{sink}/{table}"),
+            Self::Checkpoint(..) => "checkpoint/".to_owned(),
+            Self::Overlap(number, _) => format!("overlap/{number}"),
+        }
+    }
+
+    pub(crate) fn is_removal(&self) -> bool {
+        match self {
+            Self::Table(_, None) | Self::Comparison(.., None) => true,
+            Self::Overlap(_, rows) => rows.is_empty(),
+            _ => false,
         }
     }
 }
@@ -207,21 +265,37 @@ pub struct State {
     pub requests: BTreeMap<String, u64>,
     /// The time and the error of each step's last failure.
     pub failures: BTreeMap<String, (u64, Problem)>,
+    /// The progress of the step that compares the copies.
+    pub verifier: VerifierState,
+    /// The comparisons, by sink and table.
+    pub comparisons: BTreeMap<(String, String), Comparison>,
+    /// The position of an entry of `sources`, and the number of the parts of its overlap.
+    pub checkpoint: Option<(Checkpoint, usize)>,
+    /// Those parts, by their numbers.
+    pub overlap: BTreeMap<usize, Vec<(i64, String)>>,
 }
 
 impl State {
     fn apply(&mut self, key: &str, value: Option<&[u8]>, context: &str) -> cli::Result<()> {
         match (key.split_once('/'), value) {
             (Some(("table", name)), None) => _ = self.tables.remove(name),
-            (Some(("source" | "table" | "sink" | "request" | "failure", _)), Some(json)) => {
-                match decode(json, context)? {
-                    Entry::Source(source) => self.source = *source,
-                    Entry::Table(name, table) => self.tables.extend(table.map(|table| (name, *table))),
-                    Entry::Sink(name, sink) => _ = self.sinks.insert(name, sink),
-                    Entry::Request(name, id) => _ = self.requests.insert(name, id),
-                    Entry::Failure(name, at_ms, problem) => _ = self.failures.insert(name, (at_ms, problem)),
-                }
+            (Some(("comparison", name)), None) => {
+                self.comparisons.retain(|(sink, table), _| format!("{sink}/{table}") != name);
             }
+            (Some(("overlap", number)), None) => self.overlap.retain(|part, _| part.to_string() != number),
+            (Some((kind, _)), Some(json)) if KINDS.contains(&kind) => match decode(json, context)? {
+                Entry::Source(source) => self.source = *source,
+                Entry::Table(name, table) => self.tables.extend(table.map(|table| (name, *table))),
+                Entry::Sink(name, sink) => _ = self.sinks.insert(name, sink),
+                Entry::Request(name, id) => _ = self.requests.insert(name, id),
+                Entry::Failure(name, at_ms, problem) => _ = self.failures.insert(name, (at_ms, problem)),
+                Entry::Verifier(verifier) => self.verifier = verifier,
+                Entry::Comparison(sink, table, comparison) => {
+                    self.comparisons.extend(comparison.map(|comparison| ((sink, table), *comparison)));
+                }
+                Entry::Checkpoint(checkpoint, parts) => self.checkpoint = Some((*checkpoint, parts)),
+                Entry::Overlap(number, rows) => _ = self.overlap.insert(number, rows),
+            },
             _ => {}
         }
         Ok(())

@@ -1,14 +1,18 @@
 //! The names and the creation of a capture's topics, and the writing of their messages.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kafka::{Cluster, Connection, NewTopic, OutgoingMessage, Partitioner, Producer};
+use kafka::{
+    Cluster, Connection, Consumer, Event, Isolation, NewTopic, OutgoingMessage, Partitioner, Producer,
+    TopicPartition,
+};
 use pipeline::{Capture, Pipeline};
 use records::Reject;
+use streaming_records::SourceColumns;
 
-use crate::marks::{COLUMNS_HEADER, POSITION_HEADER};
+use crate::marks::POSITION_HEADER;
 use crate::{Entry, Marks, Problem, State, StateReader, now_ms, state};
 
 /// The interval at which an idle step shows that it is alive.
@@ -21,6 +25,17 @@ const MAX_REJECT_BYTES: usize = 900_000;
 /// Returns the name of a topic's table in a lake or a warehouse.
 pub fn copy_name(topic: &str) -> String {
     topic.replace(['.', '-'], "_").to_lowercase()
+}
+
+/// Returns the name of a column in a warehouse. PostgreSQL cuts a name after 63 bytes, and has six system columns.
+pub fn warehouse_column(name: &str) -> String {
+    if name.len() > 63 {
+        format!("{}_{}", &name[..name.floor_char_boundary(54)], &files::sha256_hex(name.as_bytes())[..8])
+    } else if ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].contains(&name) {
+        format!("{name}_")
+    } else {
+        name.to_owned()
+    }
 }
 
 /// A capture of a pipeline, and the connection to its brokers.
@@ -70,6 +85,48 @@ impl<'a> Stream<'a> {
 
     pub(crate) fn state_topic(&self) -> String {
         format!("{}.state", self.name)
+    }
+
+    /// Returns the topic for the changes that wait for the end of their table's snapshot.
+    pub fn held_topic(&self) -> String {
+        format!("{}.held", self.name)
+    }
+
+    /// Passes the key and the value of each committed message of a topic's first partition to `on_message`, from an
+    /// offset on. Returns the offset at its end; `None` if the topic no longer has the first one.
+    pub fn read_from(
+        &self,
+        topic: &str,
+        offset: i64,
+        mut on_message: impl FnMut(&[u8], &[u8]) -> cli::Result<()>,
+    ) -> cli::Result<Option<i64>> {
+        let (partitions, context) = ([TopicPartition::new(topic, 0)], format!("reading topic {topic}"));
+        if matches!(self.cluster.topic(topic), Err(kafka::Error::NoSuchTopic(_))) {
+            return Ok(None);
+        }
+        let start = self.cluster.start_offsets(&partitions).context(&context)?[&partitions[0]];
+        let end = self.cluster.settled_end_offsets(&partitions).context(&context)?[&partitions[0]];
+        if !(start..end).contains(&offset) {
+            return Ok((offset == end).then_some(end));
+        }
+        let offsets = BTreeMap::from([(partitions[0].clone(), offset)]);
+        let consumer =
+            Consumer::assigned(&self.connection, None, Isolation::Committed, &offsets).context(&context)?;
+        let (mut next_offset, mut received_at) = (offset, Instant::now());
+        while next_offset < end {
+            match consumer.poll(Duration::from_millis(50)).context(&context)? {
+                Event::Message(message) => {
+                    (next_offset, received_at) = (message.offset() + 1, Instant::now());
+                    on_message(message.key().unwrap_or_default(), message.value().unwrap_or_default())?;
+                }
+                Event::PartitionEof(_, offset) => next_offset = offset,
+                _ if received_at.elapsed() > self.connection.request_timeout() => {
+                    return Err(consumer.explain(kafka::Error::Timeout)).context(context);
+                }
+                _ => {}
+            }
+        }
+        Ok(Some(next_offset))
     }
 
     /// Reads the state, which is empty if no step has run yet.
@@ -153,29 +210,34 @@ impl<'a> Writer<'a> {
     }
 
     /// Creates the source's writer. No earlier one can commit after this.
-    pub fn transactional(stream: &'a Stream) -> cli::Result<Self> {
+    pub fn transactional(stream: &'a Stream, partitioner: Partitioner) -> cli::Result<Self> {
         // A database's transaction is not split, so this is the longest timeout that brokers allow by default.
         let connection =
             stream.connection.clone().set_default("transaction.timeout.ms", "900000").context(CONTEXT)?;
-        let producer =
-            Producer::open(&connection, Partitioner::Murmur2, Some(&stream.name), MAX_MESSAGE_BYTES)
-                .context(CONTEXT)?;
+        let producer = Producer::open(&connection, partitioner, Some(&stream.name), MAX_MESSAGE_BYTES)
+            .context(CONTEXT)?;
         producer.init_transactions().context(CONTEXT)?;
         Ok(Self { stream, producer, is_transactional: true })
     }
 
-    fn send(&self, message: OutgoingMessage) -> cli::Result<()> {
+    /// Writes a message to the partition that it names, or that its key gives.
+    pub fn send_partitioned(&self, message: &OutgoingMessage) -> cli::Result<()> {
         if self.is_transactional {
             self.producer.begin().context(CONTEXT)?;
         }
-        self.producer.send(&OutgoingMessage { partition: Some(0), ..message }).context(CONTEXT)
+        self.producer.send(message).context(CONTEXT)
+    }
+
+    fn send(&self, message: OutgoingMessage) -> cli::Result<()> {
+        self.send_partitioned(&OutgoingMessage { partition: Some(0), ..message })
     }
 
     /// Writes a change record.
     pub fn publish(&self, topic: &str, key: Option<&[u8]>, record: &[u8], marks: &Marks) -> cli::Result<()> {
         let position = marks.position_header(&self.stream.name);
         let columns = marks.columns.as_ref().map(serde_json::to_vec).transpose().invalid(CONTEXT)?;
-        let headers = [(POSITION_HEADER, Some(position.as_bytes())), (COLUMNS_HEADER, columns.as_deref())];
+        let headers =
+            [(POSITION_HEADER, Some(position.as_bytes())), (SourceColumns::HEADER, columns.as_deref())];
         let headers = if columns.is_some() { &headers[..] } else { &headers[..1] };
         self.send(OutgoingMessage { topic, key, value: Some(record), headers, ..OutgoingMessage::default() })
     }
@@ -183,7 +245,7 @@ impl<'a> Writer<'a> {
     /// Writes an entry of the state.
     pub fn put(&self, entry: &Entry) -> cli::Result<()> {
         let (topic, key, json) = (self.stream.state_topic(), entry.key(), state::encode(entry)?);
-        let value = Some(json.as_bytes()).filter(|_| !matches!(entry, Entry::Table(_, None)));
+        let value = (!entry.is_removal()).then_some(json.as_bytes());
         self.send(OutgoingMessage {
             topic: &topic,
             key: Some(key.as_bytes()),
@@ -217,6 +279,11 @@ impl<'a> Writer<'a> {
     /// Whether the source has written anything since its last commit.
     pub fn has_uncommitted(&self) -> bool {
         self.producer.in_transaction()
+    }
+
+    /// Discards what the source has written since its last commit.
+    pub fn abort(&self) -> cli::Result<()> {
+        self.producer.abort().context(CONTEXT)
     }
 
     /// Waits until all that was written is durable and visible.

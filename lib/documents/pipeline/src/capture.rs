@@ -7,9 +7,9 @@ use units::Span;
 use values::wildcard::{self, Syntax};
 use yaml::Field;
 
-use crate::clean::{self, Rule};
+use crate::clean::{self, FieldPath, Rule};
 use crate::decode::{decode_kafka_config, decode_named_entries, decode_slot_name, names_or_empty};
-use crate::model::{Pipeline, Sink, TableFormat};
+use crate::model::{Pipeline, Sink, Source, SourceEngine, StateStore, TableFormat, is_default};
 use crate::{defaults, validators};
 
 /// The length limit of a prefix, which leaves room for a table's name.
@@ -51,6 +51,39 @@ pub struct Capture {
     /// The columns and cleaning rules of single tables, by table name.
     #[serde(default)]
     pub rules: BTreeMap<String, TableRules>,
+    /// The handling of a table that appears after the first run, once the capture hides anything.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub new_tables: NewTables,
+    /// The continuous comparison of the copies with the database; absent for none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub verify: Option<Verify>,
+}
+
+/// The handling of a new table beside hidden ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum NewTables {
+    /// Publishes it, unless it looks like a copy of a hidden table.
+    #[default]
+    Publish,
+    /// Waits until the document names it, or a person requests its snapshot.
+    Approve,
+}
+
+/// The continuous comparison of a capture's copies with their source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Verify {
+    /// The share of the time in which it reads the database, through one connection.
+    #[serde(default = "crate::defaults::verify_load_percent")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
+    pub load_percent: u32,
+    /// The pause between two comparisons of a table.
+    #[serde(default = "crate::defaults::verify_interval")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub every: Span,
 }
 
 /// The way in which a capture finds changes.
@@ -83,6 +116,34 @@ impl TableRules {
     pub fn has_masks(&self) -> bool {
         has_masks(&self.clean)
     }
+
+    /// Whether they keep any column or row from being published.
+    pub fn hides_anything(&self) -> bool {
+        let is_hiding = |rule: &Rule| {
+            matches!(rule, Rule::Drop(_) | Rule::Keep(_) | Rule::Discard(_) | Rule::Purge(_) | Rule::Jq(_))
+        };
+        !self.columns.is_empty() || self.has_masks() || self.clean.iter().any(is_hiding)
+    }
+
+    /// Whether a column is published, and no rule may change it.
+    pub fn keeps_unchanged(&self, column: &String) -> bool {
+        let is_column = |path: &FieldPath| path.top_level_name() == column;
+        let may_change = |rule: &Rule| match rule {
+            Rule::Require(_)
+            | Rule::Range(_)
+            | Rule::Match(_)
+            | Rule::OneOf(_)
+            | Rule::Discard(_)
+            | Rule::Dedupe(_) => false,
+            Rule::Keep(paths) => !paths.iter().any(is_column),
+            Rule::Rename(pairs) => pairs.iter().any(|(from, to)| is_column(from) || is_column(to)),
+            Rule::Copy(pairs) => pairs.keys().any(is_column),
+            Rule::Format(templates) => templates.keys().any(is_column),
+            Rule::Jq(_) => true,
+            _ => rule.fields().into_iter().any(is_column),
+        };
+        (self.columns.is_empty() || self.columns.contains(column)) && !self.clean.iter().any(may_change)
+    }
 }
 
 fn has_masks(rules: &[Rule]) -> bool {
@@ -100,6 +161,19 @@ impl Capture {
         };
         included.into_iter().any(selects)
             && !excluded.iter().any(|entry| Syntax::StarOnly.matches(&entry[1..], table))
+    }
+
+    /// Whether a table that appears now waits for approval.
+    pub fn needs_approval(&self, table: &str) -> bool {
+        let hides_anything = self.tables.iter().any(|entry| entry.starts_with('!'))
+            || self.rules.values().any(TableRules::hides_anything);
+        let is_named = self.tables.iter().chain(self.rules.keys()).any(|entry| entry == table);
+        self.new_tables == NewTables::Approve && hides_anything && !is_named
+    }
+
+    /// Returns the name under which the comparison runs and reports.
+    pub fn verifier_name(&self) -> String {
+        format!("verify.{}", self.name)
     }
 
     /// Returns the interval between the snapshots of a table whose changes cannot be read.
@@ -120,7 +194,7 @@ impl Sink {
 
     /// Returns the longest time for which the sink of a capture collects changes.
     pub fn commit_interval(&self) -> Span {
-        if let Self::Lake(lake) = self { lake.roll.age } else { Span::from_millis(2000) }
+        if let Self::Lake(lake) = self { lake.roll.age } else { Span::from_millis(500) }
     }
 }
 
@@ -128,6 +202,20 @@ impl Pipeline {
     /// Finds a capture by its name.
     pub fn capture(&self, name: &str) -> Option<&Capture> {
         self.captures.iter().find(|capture| capture.name == name)
+    }
+
+    /// Returns the sources that db-capture runs, each with the capture of its one table.
+    pub fn captured_sources(&self) -> impl Iterator<Item = (&Source, Capture)> {
+        self.sources.iter().filter(|source| source.state == StateStore::Kafka).map(|source| {
+            let capture = Capture {
+                name: source.name.clone(),
+                from: source.from.clone(),
+                tables: vec![source.table.clone()],
+                replicas: self.topics.get(&source.to).map(|topic| topic.replicas),
+                ..Capture::default()
+            };
+            (source, capture)
+        })
     }
 
     /// Returns the sinks that copy the tables of a capture.
@@ -140,6 +228,9 @@ impl Pipeline {
     pub(crate) fn capture_problems(&self) -> Vec<(String, &'static str)> {
         const NEEDS_COLUMNS: &str =
             "missing: with mask or hash, list the columns, so that a new one is not published";
+        const NEEDS_NIFI: &str = "a database with a JDBC `driver` is read by sources with engine: nifi";
+        let has_driver =
+            |name: &String| self.databases.get(name).is_some_and(|database| database.driver.is_some());
         let mut problems = Vec::new();
         let mut refuse =
             |is_wrong: bool, path: String, reason| problems.extend(is_wrong.then_some((path, reason)));
@@ -151,11 +242,16 @@ impl Pipeline {
         for (n, source) in self.sources.iter().enumerate() {
             let may_leak = source.accept_schema && has_masks(&source.clean) && source.columns.is_empty();
             refuse(may_leak, format!("sources[{n}].columns"), NEEDS_COLUMNS);
+            let is_native = source.engine == SourceEngine::Native;
+            let lacks_brokers = source.state == StateStore::Kafka && self.kafka.is_none();
+            refuse(lacks_brokers, format!("sources[{n}].state"), "needs the section kafka");
+            refuse(is_native && has_driver(&source.from), format!("sources[{n}].engine"), NEEDS_NIFI);
         }
         for (n, capture) in self.captures.iter().enumerate() {
             let url = self.databases.get(&capture.from).map_or("", |database| &database.url);
-            let lacks_log = capture.mode == CaptureMode::Cdc && validators::canonical_scheme(url) == "sqlite";
-            refuse(lacks_log, format!("captures[{n}].mode"), "SQLite has no log of changes: use snapshot");
+            let reason = validators::why_no_log(url).filter(|_| capture.mode == CaptureMode::Cdc);
+            refuse(reason.is_some(), format!("captures[{n}].mode"), reason.unwrap_or_default());
+            refuse(has_driver(&capture.from), format!("captures[{n}].from"), NEEDS_NIFI);
             let is_taken = self.captures[..n].iter().any(|other| other.prefix == capture.prefix);
             refuse(is_taken, format!("captures[{n}].prefix"), "each capture needs a prefix of its own");
             for (table, rules) in &capture.rules {
@@ -236,9 +332,24 @@ pub(crate) fn decode(field: &Field) -> Capture {
         rules: keys.optional_or("rules", BTreeMap::new(), |f| {
             decode_named_entries(f, |table, f| Some((table.to_owned(), decode_rules(f)?)))
         }),
+        new_tables: keys.optional_or("new_tables", NewTables::default(), |f| {
+            f.one_of(&[("publish", NewTables::Publish), ("approve", NewTables::Approve)])
+        }),
+        verify: keys.optional("verify", decode_verify),
     };
     keys.finish();
     capture
+}
+
+fn decode_verify(field: &Field) -> Option<Verify> {
+    let mut keys = field.mapping()?;
+    let verify = Verify {
+        load_percent: keys
+            .optional_or("load_percent", defaults::verify_load_percent(), |f| f.integer(1..=100)),
+        every: keys.optional_or("every", defaults::verify_interval(), validators::positive_span),
+    };
+    keys.finish();
+    Some(verify)
 }
 
 fn decode_prefix(field: &Field) -> Option<String> {

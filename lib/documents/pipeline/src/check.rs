@@ -6,7 +6,7 @@ use std::fmt::Display;
 use yaml::{Node, Problem, Problems};
 
 use crate::model::{LoadMode, Mode, Pipeline, Sink, SourceEngine, TableFormat, ValueFormat, Warehouse};
-use crate::validators::canonical_scheme;
+use crate::validators::{canonical_scheme, why_no_log};
 
 /// Validates a decoded pipeline. The YAML tree provides the line and column of each problem.
 struct Validator<'a> {
@@ -158,6 +158,8 @@ impl Validator<'_> {
                     key_path("mode"),
                     "SQLite has no log of changes to capture: snapshot or incremental",
                 );
+            } else if let (Mode::Cdc, Some(reason)) = (source.mode, why_no_log(url)) {
+                self.report(key_path("mode"), format!("{reason} or incremental"));
             }
             let is_cdc = source.mode == Mode::Cdc;
             for (key, is_set) in [

@@ -12,7 +12,7 @@ use crate::expressions::{Aggregate, Partition};
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
     NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
-    SourceEngine, TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
+    SourceEngine, StateStore, TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
 use crate::{capture, clean, cron, defaults, query, transform, validators, workload};
@@ -27,7 +27,7 @@ const WEEKDAYS: [(&str, Weekday); 7] = [
     ("sunday", Weekday::Sunday),
 ];
 
-const DATABASE_SCHEMES: [&str; 3] = ["sqlite", "postgres", "mysql"];
+const DATABASE_SCHEMES: [&str; 5] = ["sqlite", "postgres", "mysql", "clickhouse", "redshift"];
 const WAREHOUSE_SCHEMES: [&str; 3] = ["postgres", "redshift", "redshift-serverless"];
 
 /// Decodes the whole document. Returns `None` if it is not a mapping or is another kind of document.
@@ -116,12 +116,27 @@ fn decode_field_name(name: &str, field: &Field) -> Option<String> {
 
 fn decode_database(field: &Field) -> Option<Database> {
     let mut keys = field.mapping()?;
+    let driver = keys.optional("driver", decode_class_name);
+    let schemes = if driver.is_some() { &["jdbc"][..] } else { &DATABASE_SCHEMES };
     let database = Database {
-        url: keys.required("url", |f| validators::url(f, &DATABASE_SCHEMES)).unwrap_or_default(),
+        url: keys.required("url", |f| validators::url(f, schemes)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),
+        user: keys.optional("user", validators::name),
+        driver,
     };
     keys.finish();
+    if database.user.is_some() && database.driver.is_none() {
+        field.report("`user` needs `driver`; otherwise the URL has the user");
+    }
     Some(database)
+}
+
+fn decode_class_name(field: &Field) -> Option<String> {
+    let name = field.text()?;
+    if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._".contains(c)) {
+        field.report("expected a Java class, such as org.h2.Driver");
+    }
+    Some(name)
 }
 
 fn decode_kafka(field: &Field) -> Option<Kafka> {
@@ -217,6 +232,7 @@ fn decode_source(field: &Field) -> Source {
         accept_gaps: false,
         accept_schema: false,
         resnapshot: None,
+        state: StateStore::default(),
         every: None,
         clean: Vec::new(),
         to: String::new(),
@@ -240,6 +256,13 @@ fn decode_source(field: &Field) -> Source {
     source.accept_gaps = keys.optional_or("accept_gaps", false, Field::boolean);
     source.accept_schema = keys.optional_or("accept_schema", false, Field::boolean);
     source.resnapshot = keys.optional("resnapshot", Field::text);
+    source.state = keys.optional_or("state", StateStore::default(), |f| {
+        f.one_of(&[("file", StateStore::File), ("kafka", StateStore::Kafka)])
+    });
+    // NiFi keeps its own position.
+    if source.engine != SourceEngine::Native {
+        source.state = StateStore::default();
+    }
     source.every = keys.optional("every", validators::positive_span);
     source.clean = keys.optional_or("clean", Vec::new(), |f| f.list(clean::decode::rule));
     source.to = keys.required("to", validators::topic).unwrap_or_default();

@@ -54,3 +54,11 @@ pub(crate) fn lag_for() -> Span {
 pub(crate) fn snapshot_interval() -> Span {
     Span::from_millis(3_600_000)
 }
+
+pub(crate) fn verify_load_percent() -> u32 {
+    5
+}
+
+pub(crate) fn verify_interval() -> Span {
+    Span::from_millis(3_600_000)
+}

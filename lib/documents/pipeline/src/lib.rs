@@ -32,13 +32,14 @@ mod warnings;
 mod workload;
 mod zone;
 
-pub use capture::{Capture, CaptureMode, TableRules};
+pub use capture::{Capture, CaptureMode, NewTables, TableRules, Verify};
 pub use engines::{Unsupported, is_nifi_identifier};
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
     NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
-    SourceEngine, TableFormat, TimeUnit, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
+    SourceEngine, StateStore, TableFormat, TimeUnit, Topic, UnknownSink, ValueFormat, Warehouse, Watch,
+    Windows,
 };
 pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};
 #[cfg(feature = "schema")]

@@ -79,12 +79,18 @@ pub struct Pipeline {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Database {
-    /// `sqlite:PATH`, `postgres://USER@HOST:PORT/NAME`, `mysql://…`, or a reference to such a URL:
+    /// `sqlite:PATH`, `postgres://USER@HOST:PORT/NAME`, `mysql://…`, `clickhouse://…`, `redshift://…`, or a reference to such a URL:
     /// `env:NAME`, `file:PATH`.
     pub url: String,
     /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub password: Option<SecretRef>,
+    /// The class of the JDBC driver with which NiFi opens `url` as it is; absent for the usual one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub driver: Option<String>,
+    /// The user for that driver; absent if `url` has it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub user: Option<String>,
 }
 
 /// The connection settings for Kafka.
@@ -223,7 +229,7 @@ pub enum ValueFormat {
     Protobuf,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -281,6 +287,21 @@ pub struct Source {
     /// Any text; whenever it changes, all rows are read again.
     #[serde(default, skip_serializing_if = "is_default")]
     pub resnapshot: Option<String>,
+    /// The place of the step's position and of its rejected rows.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub state: StateStore,
+}
+
+/// The place where a source keeps its position.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum StateStore {
+    /// The state directory. db-extract, record-clean and kafka-relay run the step.
+    #[default]
+    File,
+    /// A topic, committed together with the rows. db-capture runs the step.
+    Kafka,
 }
 
 impl Source {
@@ -295,7 +316,7 @@ impl Source {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum SourceEngine {
-    /// The commands db-extract, record-clean and kafka-relay.
+    /// Bareplane's own commands.
     #[default]
     Native,
     /// A flow that nifi-flow generates.

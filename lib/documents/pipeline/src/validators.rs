@@ -104,13 +104,21 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
     }
     let authority = url_text.split_once("://").map_or("", |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next().unwrap_or_default();
-    let has_password_parameter = url_text.split(['?', '&']).skip(1).any(|pair| pair.starts_with("password="));
-    if has_password_parameter || authority.rsplit_once('@').is_some_and(|(user, _)| user.contains(':')) {
+    let has_password_parameter =
+        url_text.split(['?', '&', ';']).skip(1).any(|pair| pair.starts_with("password="));
+    // Oracle's form is `jdbc:oracle:thin:USER/PASSWORD@HOST`.
+    let has_oracle_login = scheme == "jdbc"
+        && url_text.split_once('@').is_some_and(|(start, _)| start.contains('/') && !start.contains("//"));
+    if has_password_parameter
+        || has_oracle_login
+        || authority.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'))
+    {
         field.report_with_hint("no password in a URL here: this file is shared", "env:NAME or file:PATH");
         return None;
     }
     let after_scheme = url_text.get(scheme.len() + 1..).unwrap_or_default();
-    let is_valid = schemes.contains(&canonical_scheme(&url_text))
+    let is_valid = (schemes.contains(&canonical_scheme(&url_text))
+        || schemes == ["jdbc"] && scheme == "jdbc")
         && !after_scheme.trim_matches('/').is_empty()
         && !url_text.chars().any(|c| c.is_control() || c.is_whitespace());
     if !is_valid {
@@ -126,14 +134,25 @@ pub(crate) fn canonical_scheme(url: &str) -> &str {
     match url.strip_prefix("jdbc:").unwrap_or(url).split([':', '+']).next() {
         Some("postgres" | "postgresql") => "postgres",
         Some("mysql" | "mysql2" | "mariadb") => "mysql",
-        Some(system @ ("redshift" | "sqlite")) if scheme == "jdbc" => system,
+        Some(system @ ("clickhouse" | "redshift" | "sqlite")) if scheme == "jdbc" => system,
         _ => scheme,
+    }
+}
+
+/// Returns the reason why the changes of a database cannot be captured, if its URL shows one.
+pub(crate) fn why_no_log(url: &str) -> Option<&'static str> {
+    match canonical_scheme(url) {
+        "sqlite" => Some("SQLite has no log of changes: use snapshot"),
+        "clickhouse" => Some("ClickHouse has no log of changes: use snapshot"),
+        "redshift" => Some("Redshift has no log of changes: use snapshot"),
+        _ => None,
     }
 }
 
 fn describe_schemes(schemes: &[&str]) -> String {
     let describe = |scheme: &&str| match *scheme {
         "sqlite" | "file" => format!("{scheme}:PATH"),
+        "jdbc" => "jdbc:…".to_owned(),
         other => format!("{other}://…"),
     };
     schemes.iter().map(describe).collect::<Vec<_>>().join(", ")

@@ -23,7 +23,7 @@ pub struct Batch {
     pub(crate) crc32: u32,
     /// The environment variables that describe the rows, which every delivery of the batch gets.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) variables: BTreeMap<String, String>,
+    pub variables: BTreeMap<String, String>,
 }
 
 fn batch_path(state_path: &Path, number: u64) -> PathBuf {

@@ -178,6 +178,14 @@ pub fn pending_batches(state_path: &Path) -> Result<Vec<Batch>> {
         .map_or(Vec::new(), |ledger| ledger.batches.into_iter().chain(ledger.open_batch).collect()))
 }
 
+/// Returns the ID with which the names of a state file's batches start, if it has a spool.
+///
+/// # Errors
+/// Fails if the state file cannot be read.
+pub fn spool_id(state_path: &Path) -> Result<Option<String>> {
+    Ok(read_ledger(state_path)?.map(|ledger| ledger.stream))
+}
+
 /// Returns the number of pending batches of a state file, and of their rows.
 ///
 /// # Errors

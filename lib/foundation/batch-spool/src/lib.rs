@@ -28,7 +28,7 @@ mod spool;
 
 pub use batch::Batch;
 pub use error::{Error, Result};
-pub use ledger::{Loss, pending_batches, pending_counts};
+pub use ledger::{Loss, pending_batches, pending_counts, spool_id};
 pub use pipeline::Pipeline;
 pub use queue::CommandFailure;
 pub use spool::{Buffering, DeliverySummary, Spool, SpoolSettings};

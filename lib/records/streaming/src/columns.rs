@@ -35,6 +35,9 @@ impl SourceColumns {
     /// The environment variable that holds the columns as JSON.
     pub const VARIABLE: &'static str = "BAREPLANE_COLUMNS";
 
+    /// The header of a Kafka message that holds them.
+    pub const HEADER: &'static [u8] = b"bareplane.columns";
+
     /// Describes columns without a key, each by its name, its type and perhaps a logical type.
     pub fn new(columns: impl IntoIterator<Item = (String, String, Option<Value>)>) -> Self {
         let mut described = Self::default();

@@ -86,6 +86,9 @@ pub struct LogPosition {
     /// The names of the table and its partitions, with their IDs in the catalog.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tables: BTreeMap<String, String>,
+    /// The versions of the partitions' attachments and files. A partition with another one may have been outside the log.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, String>,
     /// Columns whose large values the log omits if an update does not change them, and about which a warning
     /// was already given.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

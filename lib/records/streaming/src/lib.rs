@@ -8,6 +8,7 @@ mod bookmark;
 mod columns;
 mod dag;
 mod extract;
+mod key_range;
 mod lag;
 mod lake;
 mod message;
@@ -21,6 +22,7 @@ pub use dag::{DagRun, DagState};
 pub use extract::{
     ChangeSource, Checkpoint, LogColumn, LogPosition, PublicationVersion, RowChange, RowOp, TableSample,
 };
+pub use key_range::{KeyBound, KeyRange};
 pub use lag::{Lag, LagState};
 pub use lake::{LakeColumn, LakeFile, LakeMaintenance, LakeTable};
 pub use message::Message;

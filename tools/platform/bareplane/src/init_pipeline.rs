@@ -53,10 +53,10 @@ pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
     let document = |mode, every, tables: &str| {
         fill(&CAPTURE_TEMPLATE.replace("@mode@", mode).replace("@every@", every)).replace("@tables@", tables)
     };
+    let scheme = url.trim_start_matches("jdbc:").split(':').next();
+    let has_log = !matches!(scheme, Some("sqlite" | "clickhouse" | "redshift"));
     // The tables have been tried, so the check leaves them out.
-    if !url.trim_start_matches("jdbc:").starts_with("sqlite:")
-        && allows_capture(&document("cdc", "5m", r#"["!*"]"#))?
-    {
+    if has_log && allows_capture(&document("cdc", "5m", r#"["!*"]"#))? {
         return Ok(document("cdc", "5m", &tables));
     }
     cli::warn("the document has `mode: snapshot`, which copies all rows every hour");

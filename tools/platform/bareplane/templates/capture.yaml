@@ -16,6 +16,10 @@ captures:
     # `*` also selects the tables that are created later, and `!` excludes.
     tables: @tables@
     mode: @mode@
+    # Once anything is hidden, a new table waits for approval.
+    new_tables: approve
+    # Compares the copies with the database in 5 % of the time, and repairs them.
+    verify: {load_percent: 5, every: 1h}
     # rules: {customers: {columns: [id, name, card], clean: [{mask: {card: 4}}]}}
 
 sinks:

@@ -25,6 +25,8 @@ sources:
     table: orders
     mode: incremental
     cursor: [updated_at, id]
+    # The position is committed together with the rows, so the step needs no volume.
+    state: kafka
     # Read this far back again, for transactions that commit late.
     overlap: 5s
     clean: [{require: [id, amount, updated_at]}]

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use capture_stream::Digester;
 use streaming_records::SourceColumns;
-
-use crate::digest::Digester;
 
 const MAX_NAMED_KEYS: usize = 20;
 

@@ -24,6 +24,15 @@
 //! catch up. Rows that change at the source meanwhile are counted, but not compared. Under Airflow, give it more than the
 //! time between two runs. This needs about 300 bytes of memory for each row of that table.
 //!
+//! # Continuous comparison
+//! `--follow` is the step that a capture's `verify` adds. It compares ranges of 100,000 keys, and pauses so that it reads the
+//! database in `load_percent` of the time. A table whose key does not start with an integer or a UUID is one range. Memory does not
+//! grow with a range: its keys go to temporary files. The progress is in the capture's state topic.
+//!
+//! A key that has changed since the copy was read is left out. db-capture reads the other differing keys again, and publishes
+//! the rows that are still wrong. kafka-lag then names them as `copy-differs`, until a whole comparison finds no difference.
+//! Tables that only snapshots copy are not compared, since they lag by design.
+//!
 //! # Values
 //! Numbers and times are compared by their value, and JSON without the order of its keys. A value that a copy cannot
 //! hold equals its substitute: a zero date, or NaN in a decimal, equals null, and a time outside the years 1 to 9999
@@ -34,11 +43,12 @@
 //! 0 all copies equal their source; 1 one differs, or could not be read; 2 invalid argument or document; 3 Kafka or a
 //! database is unavailable: try again.
 
-// `sides` reads the rows, `digest` gives equal rows equal hashes, and `compare` finds the keys that differ.
+// `sides` reads the rows, and `compare` finds the keys that differ. `follow` compares range by range, through a `Spill`.
 
 mod compare;
-mod digest;
+mod follow;
 mod sides;
+mod spill;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -68,12 +78,24 @@ struct Args {
     /// How long a copy that differs may take to catch up [default: the sink's commit interval and 10s]
     #[arg(long, value_name = "TIME")]
     wait: Option<Span>,
+    /// Compare all the time, as the capture's `verify` says, and have wrong rows copied again
+    #[arg(long, conflicts_with_all = ["table", "wait"])]
+    follow: bool,
+    /// When to end --follow [default: when a signal comes]
+    #[arg(long, value_name = "POSITION", requires = "follow")]
+    until: Option<Until>,
     #[command(flatten)]
     brokers: kafka_options::BrokerArgs,
     #[command(flatten)]
     aws: aws_options::AwsArgs,
     #[command(flatten)]
     catalog: lake_options::CatalogArgs,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Until {
+    /// Once no range is due, the budget is spent, or five minutes have passed.
+    End,
 }
 
 const EQUAL: Rule =
@@ -100,6 +122,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(stop.context("catching signals")?);
     let access =
         Access { aws: &args.aws, catalog: &args.catalog, spool_dir: std::env::temp_dir(), stop: &stop };
+    if args.follow {
+        let (capture, signal) = (Stream::find_capture(&pipeline, args.step.as_deref())?, Arc::clone(&stop));
+        let connection =
+            args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || signal.is_requested());
+        return follow::run(&Stream::new(&pipeline, capture, connection)?, args, &access, &stop)
+            .map(|()| Answer::Yes);
+    }
     let (mut is_equal, mut compared) = (true, Vec::new());
     for sink in pipeline.sinks.iter().filter(is_selected) {
         let capture = Stream::find_capture(&pipeline, sink.capture())?;
@@ -173,8 +202,8 @@ impl Pair<'_> {
         let outcome = SourceTable::open(&self.database, table, rules, state).and_then(|source| {
             compare::compare(
                 &source.cleaned_columns,
-                &|on_row| source.read(on_row),
-                &|on_row| self.copy.read(&state.topic, on_row),
+                &|on_row| source.read(None, on_row),
+                &|on_row| self.copy.read(&state.topic, None, on_row),
                 pause,
             )
         });

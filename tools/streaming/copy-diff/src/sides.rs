@@ -1,23 +1,30 @@
 //! Reads the rows of a source table and of its copies.
 
+use std::cell::Cell;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use capture_stream::{TableState, clean, cleaned_columns, copy_name};
+use capture_stream::{TableState, clean, cleaned_columns, copy_name, warehouse_column};
 use cli::{Context, Error};
 use database::{Batch, ReadOptions, Reader, Url, WaitPolicy};
 use database_options::UrlText;
-use lake::iceberg::Catalog;
+use lake::iceberg::{Catalog, RowRange};
 use lake_options::{Access, Location, OpenLake};
 use pipeline::{SecretRef, Sink, TableRules};
 use process::StopSignal;
-use streaming_records::{Relation, SourceColumns};
+use streaming_records::{KeyBound, KeyRange, Relation, SourceColumns};
 
 use crate::compare::OnRow;
+
+/// The interval at which a long read looks for a migration that waits for it.
+const BLOCKING_CHECK_INTERVAL: Duration = Duration::from_millis(750);
 
 pub(crate) struct Database {
     url: Url,
     password: Option<String>,
     wait_policy: WaitPolicy,
+    /// The time for which queries were open.
+    pub(crate) busy_time: Cell<Duration>,
 }
 
 impl Database {
@@ -26,6 +33,7 @@ impl Database {
             url: UrlText::read(url)?.parse()?,
             password: password.map(cli::read_secret).transpose()?,
             wait_policy: WaitPolicy::until_stop(stop),
+            busy_time: Cell::default(),
         })
     }
 
@@ -33,24 +41,51 @@ impl Database {
         format!("reading {}", self.url)
     }
 
-    pub(crate) fn relations(&self) -> cli::Result<Vec<Relation>> {
-        database::relations(&self.url, self.password.as_deref(), &self.wait_policy).context(self.context())
+    fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
+        let started_at = Instant::now();
+        let result = work();
+        self.busy_time.update(|time| time + started_at.elapsed());
+        result
     }
 
-    fn open(&self, table: &str, columns: &[String]) -> cli::Result<Reader> {
-        let options = ReadOptions {
+    pub(crate) fn relations(&self) -> cli::Result<Vec<Relation>> {
+        self.timed(|| database::relations(&self.url, self.password.as_deref(), &self.wait_policy))
+            .context(self.context())
+    }
+
+    fn options(&self, table: &str, columns: &[String]) -> ReadOptions {
+        ReadOptions {
             table: table.to_owned(),
             columns: columns.to_vec(),
             needs_all_rows: true,
             wait_policy: self.wait_policy.clone(),
             ..ReadOptions::default()
-        };
+        }
+    }
+
+    fn open(&self, options: ReadOptions) -> cli::Result<Reader> {
         Reader::open(&self.url, self.password.as_deref(), options).context(self.context())
     }
 
-    fn read(&self, table: &str, rules: &TableRules, on_row: OnRow) -> cli::Result<()> {
-        let (mut reader, mut has_more) = (self.open(table, &rules.columns)?, true);
+    fn read(
+        &self,
+        table: &str,
+        rules: &TableRules,
+        range: Option<KeyRange>,
+        on_row: OnRow,
+    ) -> cli::Result<()> {
+        let mut reader = self.open(ReadOptions { range, ..self.options(table, &rules.columns) })?;
+        let (mut has_more, mut checked_at) = (true, Instant::now());
         while has_more {
+            if checked_at.elapsed() >= BLOCKING_CHECK_INTERVAL {
+                if reader.is_blocking().context(self.context())? {
+                    return Err(Error::unavailable(
+                        self.context(),
+                        format!("it has given way to a migration of {table}"),
+                    ));
+                }
+                checked_at = Instant::now();
+            }
             let mut batch = Batch::default();
             has_more = reader.next_batch(&mut batch).context(self.context())?;
             let lines = clean(&rules.clean, reader.source_columns(), batch.lines)?.lines;
@@ -75,7 +110,7 @@ impl<'a> SourceTable<'a> {
         rules: TableRules,
         state: &TableState,
     ) -> cli::Result<Self> {
-        let mut columns = database.open(name, &rules.columns)?.typed_columns();
+        let mut columns = database.open(database.options(name, &rules.columns))?.typed_columns();
         for omitted in state.bookmark.iter().flat_map(|bookmark| &bookmark.unpublished) {
             cli::info(format!("{name}: {omitted} is not compared, since the log lacks it"));
             columns.columns.retain(|(column, _)| column != omitted);
@@ -83,8 +118,30 @@ impl<'a> SourceTable<'a> {
         Ok(Self { database, name, cleaned_columns: cleaned_columns(&rules.clean, &columns)?, rules })
     }
 
-    pub(crate) fn read(&self, on_row: OnRow) -> cli::Result<()> {
-        self.database.read(self.name, &self.rules, on_row)
+    /// Takes the columns and the key that the table was last published with.
+    pub(crate) fn as_published(
+        database: &'a Database,
+        name: &'a str,
+        rules: TableRules,
+        state: &TableState,
+    ) -> cli::Result<Self> {
+        Ok(Self { database, name, cleaned_columns: cleaned_columns(&rules.clean, &state.columns)?, rules })
+    }
+
+    /// Returns the range that follows a key, with about this many rows; `None` if the table cannot be divided.
+    pub(crate) fn next_range(&self, after: Option<KeyBound>, rows: u32) -> cli::Result<Option<KeyRange>> {
+        let whole =
+            KeyRange::whole(&self.cleaned_columns).filter(|range| self.rules.keeps_unchanged(&range.column));
+        let Some(rest) = whole.map(|whole| KeyRange { after, ..whole }) else { return Ok(None) };
+        let Database { url, password, .. } = self.database;
+        let options = self.database.options(self.name, &[]);
+        self.database
+            .timed(|| database::first_rows_of(&rest, rows, url, password.as_deref(), &options))
+            .context(self.database.context())
+    }
+
+    pub(crate) fn read(&self, range: Option<&KeyRange>, on_row: OnRow) -> cli::Result<()> {
+        self.database.timed(|| self.database.read(self.name, &self.rules, range.cloned(), on_row))
     }
 }
 
@@ -111,18 +168,28 @@ impl Copy {
         Err(Error::invalid(sink.name(), "only Iceberg tables and warehouses can be compared"))
     }
 
-    pub(crate) fn read(&self, topic: &str, on_row: OnRow) -> cli::Result<()> {
+    pub(crate) fn read(&self, topic: &str, range: Option<&KeyRange>, on_row: OnRow) -> cli::Result<()> {
         let (name, context) = (copy_name(topic), "reading the lake");
         match self {
             Self::Warehouse(database, prefix) => {
-                database.read(&format!("{prefix}{name}"), &TableRules::default(), on_row)
+                let range =
+                    range.map(|range| KeyRange { column: warehouse_column(&range.column), ..range.clone() });
+                database.read(&format!("{prefix}{name}"), &TableRules::default(), range, on_row)
             }
             Self::Lake(catalog) => {
                 let table = catalog
                     .table(&name)
                     .context(context)?
                     .ok_or_else(|| Error::invalid(context, format!("there is no table {name}")))?;
-                table.for_each_row(on_row).context(context)
+                let to_text = |bound: &KeyBound| match bound {
+                    KeyBound::Int(number) => number.to_string(),
+                    KeyBound::Uuid(text) => text.clone(),
+                };
+                let range = range.map(|KeyRange { column, after, until }| RowRange {
+                    column,
+                    bounds: [after, until].map(|bound| bound.as_ref().map(to_text)),
+                });
+                table.for_each_row(range.as_ref(), on_row).context(context)
             }
         }
     }

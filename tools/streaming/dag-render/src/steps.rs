@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use pipeline::{
-    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, TableFormat, TopicStep, ValueFormat,
+    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, StateStore, TableFormat, TopicStep,
+    ValueFormat,
 };
 
 /// The paths that tasks use where they run.
@@ -110,6 +111,7 @@ impl Planner<'_> {
         );
         steps.extend(self.pipeline.topic_steps().iter().map(|step| self.topic_step(step)));
         steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
+        steps.extend(self.pipeline.captures.iter().filter_map(|capture| self.verifier_step(capture)));
         steps.extend(self.lag_step(&steps));
         for sink in &self.pipeline.sinks {
             if let Sink::Lake(lake) = sink {
@@ -141,9 +143,11 @@ impl Planner<'_> {
         self.is_continuous.then(|| self.step_command("kafka-topics check", step)).into_iter().collect()
     }
 
-    /// Change data capture never ends, so it cannot be a task that others depend on.
+    /// The change capture of db-extract never ends, so it cannot be a task that others depend on.
     fn sources(&self) -> impl Iterator<Item = &Source> {
-        self.pipeline.sources.iter().filter(|source| self.is_continuous || source.mode != Mode::Cdc)
+        self.pipeline.sources.iter().filter(|source| {
+            self.is_continuous || source.mode != Mode::Cdc || source.state == StateStore::Kafka
+        })
     }
 
     /// Returns the tasks that write these topics, or else the first task.
@@ -223,6 +227,30 @@ impl Planner<'_> {
         new_step(name, name, command.concat(), self.writers(&[]))
     }
 
+    /// Returns the task that compares the copies. It belongs to a lake if there is one, whose volume it may need.
+    fn verifier_step(&self, capture: &Capture) -> Option<Step> {
+        let sinks: Vec<_> = self.pipeline.sinks_of(capture).collect();
+        let owner = sinks
+            .iter()
+            .min_by_key(|sink| !matches!(sink, Sink::Lake(lake) if lake.url.starts_with("file:")))?;
+        let command =
+            [self.step_command("copy-diff --follow", &capture.name), self.in_dag(argv("--until end", []))];
+        let upstream = sinks.iter().map(|sink| sink.name().to_owned()).collect();
+        capture.verify.map(|_| new_step(&capture.verifier_name(), owner.name(), command.concat(), upstream))
+    }
+
+    /// Returns the task of a source whose position is in Kafka. It gets a volume only to import an earlier state.
+    fn captured_source_step(&self, Source { name, .. }: &Source) -> Step {
+        let import = argv("--state", [&self.state_file(name, "state")]);
+        let command =
+            [self.step_command("db-capture run", name), import, self.in_dag(argv("--until now", []))];
+        Step {
+            preparations: self.engine_check(name),
+            has_state: self.pipeline.workloads.get(name).is_some_and(|workload| workload.storage.is_some()),
+            ..new_step(name, name, command.concat(), self.writers(&[]))
+        }
+    }
+
     /// Returns the option with which a sink keeps its bad rows, if the document asks for that.
     fn reject_option(&self, id: &str, is_wanted: bool) -> Argv {
         if is_wanted { argv("--reject", [&self.state_file(id, "rejected")]) } else { Vec::new() }
@@ -230,6 +258,9 @@ impl Planner<'_> {
 
     /// Returns the task that extracts a table, cleans its rows and publishes them to its topic.
     fn source_step(&self, source: &Source) -> Step {
+        if source.state == StateStore::Kafka {
+            return self.captured_source_step(source);
+        }
         let (name, topic) = (&source.name, &self.pipeline.topics[&source.to]);
         let mut consumers = Vec::new();
         if !source.clean.is_empty() || topic.schema.is_some() && topic.format == ValueFormat::Json {
@@ -356,7 +387,8 @@ impl Planner<'_> {
     /// Returns the check of lag and freshness, which follows all other tasks.
     fn lag_step(&self, steps: &[Step]) -> Option<Step> {
         let Pipeline { watch, captures, transforms, queries, windows, sinks, .. } = self.pipeline;
-        let is_required = !(captures.is_empty() && transforms.is_empty() && queries.is_empty());
+        let is_required = !(captures.is_empty() && transforms.is_empty() && queries.is_empty())
+            || self.pipeline.captured_sources().next().is_some();
         let is_wanted =
             self.is_continuous || watch.lag_max.is_some() || watch.freshness.or(watch.age_max).is_some();
         let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));

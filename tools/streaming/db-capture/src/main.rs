@@ -27,8 +27,6 @@
 //! In PostgreSQL, the slot and the publication are named `bareplane_PIPELINE_STEP`. If the user owns the tables, the
 //! step adds them to the publication, except those without a replica identity, whose updates would then fail. Otherwise an
 //! administrator creates the publication. When you remove a capture, drop both: a slot keeps the log for ever.
-//! The slot is read through a replication connection. If a pooler or `max_wal_senders` forbids that, the step warns and polls
-//! it, which decodes the log again for as long as any transaction is open.
 //!
 //! A table is stopped if row security hides rows from the user, or if only snapshots could copy it and would show rows or
 //! columns that the publication leaves out. So is one with a value that is not UTF-8, in a database with `SQL_ASCII`.
@@ -53,16 +51,32 @@
 //! - Another key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
 //!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
 //! - The copies of a dropped or renamed table keep their rows.
+//! - With `new_tables: approve`, a new table is stopped until a person approves it, once the document hides anything.
 //! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
 //!   `MySQL` and `SQLite` have no IDs of tables, so there it must keep its column names. So is a detached partition of it, and
 //!   its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.
 //!
 //! All tables are copied again if the slot or the binlog is lost, or the server is restored to an earlier state. One is if a sink finds that messages have expired.
-//! Snapshots are taken one at a time, while the changes of the other tables flow. The table's own changes wait in a
-//! temporary file. An interrupted snapshot starts again. So does one in PostgreSQL for which a migration waits.
+//!
+//! # Snapshots
+//! They are taken one at a time, while the changes of the other tables flow. If a table's key starts with an integer or a
+//! UUID that no rule hides or changes, it is read in chunks of about half a second, each in a transaction of its own. After
+//! a restart it continues with the next chunk; its own changes wait in the topic `PIPELINE.STEP.held`. Any other table is
+//! read in one transaction, which gives way to a migration that waits for it. That snapshot then starts again, unless the
+//! table has a key and its changes are not read from the log.
 //!
 //! `resnapshot` only needs Kafka; `--stopped` takes all stopped tables. The source acts on it at once, or in its next run. Readers see the old copy until the new
 //! one is whole.
+//!
+//! # Sources
+//! It also runs an entry of `sources` that has `state: kafka`: one table, by snapshot, cursor or log, into a declared topic.
+//! Keys, values and partitions are those of `db-extract | record-clean | kafka-relay`. JSON messages also have the header
+//! `bareplane.columns`, from which lake-sink takes the types. Rejects, the state topic and `resnapshot` work as for a capture.
+//! Where db-extract would end with status 2, the table is stopped, and a service waits for the remedy.
+//!
+//! `--state` imports the file of db-extract once, with the batches that wait beside it. Without a position, a topic that has
+//! messages is written only after `resnapshot`. The state topic holds the last values of the cursor and the key, also if a
+//! rule hides these columns. `dedupe` finds duplicates within a run, and within 256 MiB of rows.
 //!
 //! # Cleaning
 //! Each batch of a table with `clean` passes through record-clean(1), which must be on the PATH. A jq expression must keep
@@ -91,14 +105,18 @@
 //! invalid argument or document, or `auth`, `no_publication`, `slot_exists`; 3 the database or Kafka is unavailable: try again.
 
 // `run` is the loop, and `check` tells what it would do. `source` reaches the database, `admission` decides whether a table may
-// be published, and `publisher` turns records into messages.
+// be published, and `publisher` turns records into messages. `table_source` is the loop for an entry of `sources`.
 
 mod admission;
 mod check;
+mod chunks;
+mod held;
 mod publisher;
 mod run;
 mod source;
+mod table_source;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -119,13 +137,13 @@ enum Command {
     /// Check that the database allows the capture, and list what it publishes
     Check(StepArgs),
     /// Publish the tables and their changes
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     /// Have tables copied again, with the columns and the key that they have now
     Resnapshot {
         /// Table to copy; may be repeated
         #[arg(long, value_name = "TABLE", required_unless_present = "stopped")]
         table: Vec<String>,
-        /// Copy all tables that are stopped in the source
+        /// Copy all tables that are stopped in the source, except new ones that wait for approval
         #[arg(long)]
         stopped: bool,
         #[command(flatten)]
@@ -138,7 +156,7 @@ struct StepArgs {
     /// Pipeline document
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
-    /// Name of the capture [default: the only one]
+    /// Name of the capture, or of a source with `state: kafka` [default: the only one]
     #[arg(long, value_name = "NAME")]
     step: Option<String>,
     #[command(flatten)]
@@ -152,6 +170,11 @@ struct RunArgs {
     /// When to end [default: when a signal comes]
     #[arg(long, value_name = "POSITION")]
     until: Option<Until>,
+    /// For a source: take over the state file that db-extract has kept for it, if there is one
+    #[arg(long, value_name = "FILE")]
+    state: Option<PathBuf>,
+    #[command(flatten)]
+    registry: schema_registry_options::RegistryArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
@@ -167,24 +190,39 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (Command::Check(step) | Command::Run(RunArgs { step, .. }) | Command::Resnapshot { step, .. }) =
-        &args.command;
+    let step = match &args.command {
+        Command::Check(step) | Command::Resnapshot { step, .. } => step,
+        Command::Run(args) => &args.step,
+    };
     let pipeline = pipeline_options::read(&step.pipeline)?;
-    let capture = Stream::find_capture(&pipeline, step.step.as_deref())?;
+    let source = pipeline.captured_sources().find(|(source, _)| step.step.as_ref() == Some(&source.name));
+    let capture = match &source {
+        Some((_, capture)) => capture,
+        None => Stream::find_capture(&pipeline, step.step.as_deref())?,
+    };
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(step.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
     let connect = || {
         let stop = Arc::clone(&stop);
-        Stream::new(
-            &pipeline,
-            capture,
-            step.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop.is_requested()),
-        )
+        let mut connection = step.brokers.connection(pipeline.kafka.as_ref())?;
+        // Each message of a source repeats the types of its columns.
+        if source.is_some() {
+            connection = connection.set_default("compression.type", "lz4").context("connecting to Kafka")?;
+        }
+        Stream::new(&pipeline, capture, connection.with_stop_check(move || stop.is_requested()))
     };
-    match &args.command {
-        Command::Check(_) => check::run(&pipeline, capture, &stop, out),
-        Command::Run(args) => run::run(&connect()?, args, &stop).map(|()| Answer::Yes),
-        Command::Resnapshot { table, stopped, .. } => request_snapshots(&connect()?, table, *stopped),
+    match (&args.command, &source) {
+        (Command::Check(_), None) => check::run(&pipeline, capture, &stop, out),
+        (Command::Check(_), Some(_)) => Err(Error::invalid("reading --step", "`check` is for captures")
+            .hint("db-extract --describe shows the columns of a source")),
+        (Command::Run(args), None) if args.state.is_some() => {
+            Err(Error::invalid("reading arguments", "--state is for a source"))
+        }
+        (Command::Run(args), None) => run::run(&connect()?, args, &stop).map(|()| Answer::Yes),
+        (Command::Run(args), Some((source, _))) => {
+            table_source::run(&connect()?, source, args, &stop).map(|()| Answer::Yes)
+        }
+        (Command::Resnapshot { table, stopped, .. }, _) => request_snapshots(&connect()?, table, *stopped),
     }
 }
 
@@ -204,7 +242,10 @@ fn request_snapshots(stream: &Stream, tables: &[String], with_stopped: bool) -> 
         };
         return Err(Error::invalid("reading --table", format!("the capture has no table {name}")).hint(hint));
     }
-    let is_stopped = |name: &&&str| with_stopped && state.tables[**name].problem.is_some();
+    let is_stopped = |name: &&&str| {
+        let table = &state.tables[**name];
+        with_stopped && table.problem.is_some() && !(table.is_new && stream.capture.needs_approval(name))
+    };
     let tables: Vec<_> = tables
         .iter()
         .cloned()

@@ -19,7 +19,7 @@ pub(crate) struct Publisher {
     /// The columns that the next message announces.
     pub(crate) new_columns: Option<SourceColumns>,
     /// During a snapshot, its latest record. That waits, since the last one is marked.
-    held: Option<Vec<u8>>,
+    pub(crate) held: Option<Vec<u8>>,
     selector: FieldSelector,
     /// The quoted name of each key column, and its slots in the new and the old row.
     key: Vec<(String, [usize; 2])>,
@@ -115,11 +115,16 @@ impl Publisher {
         if let Some(bytes) = self.max_record_bytes {
             return Ok(bytes);
         }
-        let config = stream.connection.admin().and_then(|admin| admin.topic_config(&self.topic));
-        let config = config.context(format!("reading the settings of topic {}", self.topic))?;
-        let limit = config.get("max.message.bytes").and_then(|entry| entry.value.as_ref()?.parse().ok());
         Ok(*self
             .max_record_bytes
-            .insert(limit.unwrap_or(usize::MAX).min(MAX_MESSAGE_BYTES).saturating_sub(ENVELOPE_BYTES)))
+            .insert(max_message_bytes(stream, &self.topic)?.saturating_sub(ENVELOPE_BYTES)))
     }
+}
+
+/// Returns the size of the largest message that a topic and the producer take.
+pub(crate) fn max_message_bytes(stream: &Stream, topic: &str) -> cli::Result<usize> {
+    let config = stream.connection.admin().and_then(|admin| admin.topic_config(topic));
+    let config = config.context(format!("reading the settings of topic {topic}"))?;
+    let limit = config.get("max.message.bytes").and_then(|entry| entry.value.as_ref()?.parse().ok());
+    Ok(limit.unwrap_or(usize::MAX).min(MAX_MESSAGE_BYTES))
 }

@@ -1,6 +1,8 @@
 //! The source's loop. Each round reads the log, works on a snapshot, and commits the records together with the state.
 
 mod catalog;
+mod repair;
+mod schedule;
 mod snapshot;
 
 use std::collections::BTreeMap;
@@ -8,11 +10,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use capture_stream::{
-    ColumnTrace, Entry, HEARTBEAT_INTERVAL, Heartbeat, Problem, Selection, SourceState, StateReader, Stream,
-    TableState, Writer, clean, cleaned_columns, now_ms,
+    Cleaned, ColumnTrace, Entry, HEARTBEAT_INTERVAL, Heartbeat, Problem, Selection, SourceState, StateReader,
+    Stream, TableState, Writer, clean, cleaned_columns, now_ms,
 };
 use cli::{Context, Error};
-use database::capture::{Followed, Progress, Tables, is_log_lost};
+use database::capture::{Followed, Goal, Progress, Tables, is_log_lost};
 use pipeline::TableRules;
 use process::StopSignal;
 use streaming_records::SourceColumns;
@@ -22,8 +24,10 @@ use crate::RunArgs;
 use crate::publisher::Publisher;
 use crate::source::Source;
 
-/// The length of a round, unless the log has a backlog.
-const ROUND: Duration = Duration::from_secs(1);
+/// The length of a round, unless the log has a backlog. Each commit has the positions of all tables, so a capture of
+/// many tables has longer rounds.
+const MIN_ROUND: Duration = Duration::from_millis(100);
+const MAX_ROUND: Duration = Duration::from_secs(1);
 const CATALOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a run cannot go on.
@@ -73,6 +77,9 @@ struct Table {
     /// A hash of the document's settings for it.
     settings: String,
     publisher: Option<Publisher>,
+    snapshot: Option<Snapshot>,
+    /// Whether it has turned out that it cannot be read in chunks.
+    is_indivisible: bool,
     /// The number of snapshots that this run has tried, and the earliest time for the next one.
     attempts: u32,
     not_before: Option<Instant>,
@@ -89,8 +96,10 @@ struct Run<'a> {
     selection: Selection<'a>,
     tables: BTreeMap<String, Table>,
     followed: Tables,
-    snapshot: Option<Snapshot>,
-    committed_at: Option<Instant>,
+    /// The table whose snapshot is worked on.
+    copying: Option<String>,
+    /// The time at which the slot was last measured, and the metrics written.
+    reported_at: Option<Instant>,
     published_rows: u64,
     rejected_rows: u64,
 }
@@ -98,7 +107,7 @@ struct Run<'a> {
 impl<'a> Run<'a> {
     fn new(stream: &'a Stream, args: &'a RunArgs, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
         // The state is final only once an earlier source is fenced.
-        let writer = Writer::transactional(stream)?;
+        let writer = Writer::transactional(stream, kafka::Partitioner::Murmur2)?;
         let reader = stream.follow_state()?;
         Ok(Self {
             stream,
@@ -111,8 +120,8 @@ impl<'a> Run<'a> {
             selection: Selection::empty(stream.capture),
             tables: BTreeMap::new(),
             followed: Tables::new(),
-            snapshot: None,
-            committed_at: None,
+            copying: None,
+            reported_at: None,
             published_rows: 0,
             rejected_rows: 0,
         })
@@ -131,18 +140,21 @@ impl<'a> Run<'a> {
         while !self.stop.is_requested() {
             let started_at = Instant::now();
             self.reader.refresh()?;
-            let is_caught_up = self.read_log()?;
+            let is_caught_up =
+                self.read_log(if self.args.until.is_some() { Goal::End } else { Goal::Arrived })?;
             if listed_at.is_none_or(|time| time.elapsed() >= CATALOG_INTERVAL) {
                 self.check_catalog()?;
                 listed_at = Some(Instant::now());
             }
-            let is_busy = self.work_on_snapshots(ROUND)? || !is_caught_up;
+            let has_judged = self.judge_suspects()?;
+            let is_busy = self.work_on_snapshots(MAX_ROUND)? || has_judged || !is_caught_up;
             let is_finished = self.args.until.is_some() && !is_busy;
             self.commit(is_busy, is_finished)?;
             if is_finished {
                 return Ok(());
             } else if !is_busy {
-                self.stop.sleep(ROUND.saturating_sub(started_at.elapsed()));
+                let round = Duration::from_millis(self.tables.len() as u64).clamp(MIN_ROUND, MAX_ROUND);
+                self.stop.sleep(round.saturating_sub(started_at.elapsed()));
             }
         }
         Err(Error::unavailable(&self.source.context, self.stop.reason()).into())
@@ -167,9 +179,9 @@ impl<'a> Run<'a> {
     }
 
     /// Publishes changes up to the end of a transaction. Returns whether no more are waiting.
-    fn read_log(&mut self) -> Result<bool, Failure> {
+    fn read_log(&mut self, goal: Goal) -> Result<bool, Failure> {
         while let Some(log) = &mut self.source.log {
-            let progress = log.read(&mut self.followed)?;
+            let progress = log.read(&mut self.followed, goal)?;
             if let Some(warning) = log.take_warning() {
                 cli::warn_with_hint(warning.message, warning.hint);
             }
@@ -181,6 +193,19 @@ impl<'a> Run<'a> {
         Ok(true)
     }
 
+    /// Publishes all changes that the log has now.
+    fn read_log_to_end(&mut self) -> Result<(), Failure> {
+        // The first end may be one that an earlier read has set.
+        for _ in 0..2 {
+            while !self.read_log(Goal::End)? {
+                if self.source.log.as_ref().is_some_and(|log| log.needs_confirmation()) {
+                    self.commit(true, false)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn publish_changes(&mut self) -> cli::Result<()> {
         let changed = self.followed.iter_mut().filter(|(_, table)| !table.lines.is_empty());
         let batches: Vec<_> = changed
@@ -189,9 +214,15 @@ impl<'a> Run<'a> {
             })
             .collect();
         for (name, lines, columns) in batches {
-            match self.snapshot.as_mut().filter(|snapshot| snapshot.table == name) {
-                Some(snapshot) => snapshot.hold(&lines).or_else(|error| self.fail_table(&name, error))?,
-                None => self.publish(&name, lines, &columns)?,
+            let Some(table) = self.tables.get_mut(&name) else { continue };
+            let lines = match &mut table.snapshot {
+                Some(_) if columns != table.state.columns => None,
+                Some(Snapshot { chunks: Some(chunks), .. }) => chunks.sort(&lines),
+                _ => Some(lines),
+            };
+            match lines {
+                Some(lines) => self.publish(&name, lines, &columns, false)?,
+                None => self.suspend(&name).stale = Some("it has changed during its snapshot".to_owned()),
             }
         }
         let stale: Vec<_> = self.followed.extract_if(.., |_, table| table.stale.is_some()).collect();
@@ -202,12 +233,20 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Cleans and publishes records that have these columns. If the rules fail, the table stops.
-    fn publish(&mut self, name: &str, lines: Vec<u8>, columns: &SourceColumns) -> cli::Result<()> {
+    /// Cleans and publishes records that have these columns. Changes wait for the end of a snapshot. If the rules fail,
+    /// the table stops.
+    fn publish(
+        &mut self,
+        name: &str,
+        lines: Vec<u8>,
+        columns: &SourceColumns,
+        is_snapshot: bool,
+    ) -> cli::Result<()> {
         let mut table_rules = self.rules(name).clone();
         self.args.step.pipeline.locate_secrets(&mut table_rules);
         let rules = &table_rules.clean;
-        let Some(Table { state, publisher: Some(publisher), .. }) = self.tables.get_mut(name) else {
+        let Some(Table { state, publisher: Some(publisher), snapshot, .. }) = self.tables.get_mut(name)
+        else {
             return Ok(());
         };
         if state.columns != *columns
@@ -215,17 +254,34 @@ impl<'a> Run<'a> {
         {
             return self.fail_table(name, error);
         }
-        let cleaned = match clean(rules, columns, lines) {
+        let mut cleaned = match clean(rules, columns, lines) {
             Ok(cleaned) => cleaned,
             Err(error) => return self.fail_table(name, error),
         };
         if state.columns != *columns {
             publisher.new_columns = Some(cleaned_columns(rules, columns)?);
         }
-        let (published, rejected) = publisher.publish(self.stream, &self.writer, cleaned)?;
-        if publisher.new_columns.is_none() {
+        if let Some(snapshot) = snapshot.as_mut().filter(|_| !is_snapshot)
+            && let Err(error) =
+                snapshot.held.push(&std::mem::take(&mut cleaned.lines), self.stream, &self.writer)
+        {
+            return self.fail_table(name, error);
+        }
+        self.send(name, cleaned)?;
+        // The columns count as published once a message has announced them.
+        if let Some(Table { state, publisher: Some(Publisher { new_columns: None, .. }), .. }) =
+            self.tables.get_mut(name)
+        {
             state.columns.clone_from(columns);
         }
+        Ok(())
+    }
+
+    fn send(&mut self, name: &str, cleaned: Cleaned) -> cli::Result<()> {
+        let Some(Table { state, publisher: Some(publisher), .. }) = self.tables.get_mut(name) else {
+            return Ok(());
+        };
+        let (published, rejected) = publisher.publish(self.stream, &self.writer, cleaned)?;
         state.rejected += rejected;
         self.published_rows += published;
         self.rejected_rows += rejected;
@@ -235,8 +291,9 @@ impl<'a> Run<'a> {
     /// Stops reading a table until its next snapshot.
     fn suspend(&mut self, name: &str) -> &mut TableState {
         self.followed.remove(name);
-        self.snapshot.take_if(|snapshot| snapshot.table == name);
-        let state = &mut self.tables.entry(name.to_owned()).or_default().state;
+        self.copying.take_if(|table| table == name);
+        let Table { state, snapshot, .. } = self.tables.entry(name.to_owned()).or_default();
+        *snapshot = None;
         state.stale.get_or_insert_with(|| "it was stopped".to_owned());
         state
     }
@@ -261,9 +318,13 @@ impl<'a> Run<'a> {
     }
 
     fn save_tables(&mut self) -> cli::Result<()> {
-        for (name, Table { state, saved, publisher, .. }) in &mut self.tables {
-            let bookmark =
-                self.followed.get(name).filter(|_| state.stale.is_none()).map(|table| &table.bookmark);
+        for (name, Table { state, saved, publisher, snapshot, .. }) in &mut self.tables {
+            let followed = self.followed.get(name).map(|table| &table.bookmark);
+            state.partial = snapshot
+                .as_ref()
+                .zip(publisher.as_ref())
+                .and_then(|(snapshot, publisher)| snapshot.to_partial(publisher, followed));
+            let bookmark = if state.stale.is_none() { followed } else { None };
             if state.bookmark.as_ref() != bookmark {
                 state.bookmark = bookmark.cloned();
             }
@@ -288,16 +349,20 @@ impl<'a> Run<'a> {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn commit(&mut self, is_busy: bool, is_finished: bool) -> Result<(), Failure> {
         self.save_tables()?;
-        let is_due = self.committed_at.is_none_or(|time| time.elapsed() >= HEARTBEAT_INTERVAL);
+        let is_due = self.reported_at.is_none_or(|time| time.elapsed() >= HEARTBEAT_INTERVAL);
         if !is_due && !is_finished && !self.writer.has_uncommitted() && !is_busy {
             return Ok(());
         }
         self.state.heartbeat = Heartbeat { at_ms: now_ms(), is_finished };
         self.state.log = self.source.log.as_ref().map(|log| log.position()).or(self.state.log.take());
         self.save_source()?;
-        self.committed_at = Some(Instant::now());
+        self.source.log.as_mut().map_or(Ok(()), |log| log.confirm())?;
+        if !is_due && !is_finished {
+            return Ok(());
+        }
+        self.reported_at = Some(Instant::now());
         if let Some(log) = &mut self.source.log {
-            self.state.retained_bytes = log.confirm()?;
+            self.state.retained_bytes = log.retained_bytes()?;
         }
         if is_finished {
             self.save_source()?;

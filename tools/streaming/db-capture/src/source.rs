@@ -9,7 +9,7 @@ use database::{ReadOptions, Url, WaitPolicy, Warning};
 use database_options::UrlText;
 use pipeline::{Capture, CaptureMode, Pipeline};
 use process::StopSignal;
-use streaming_records::{Bookmark, Relation, SourceColumns};
+use streaming_records::{Bookmark, KeyRange, Relation, SourceColumns};
 
 const SNAPSHOT_BATCH_ROWS: u32 = 2000;
 /// The length limit of a name in PostgreSQL.
@@ -99,40 +99,62 @@ impl Source {
             && !self.columns(name, &[]).is_err_and(|error| error.code == Some("no_such_table"))
     }
 
-    /// Returns these columns of a table, or all.
-    pub(crate) fn columns(&self, table: &str, columns: &[String]) -> database::Result<SourceColumns> {
-        let options = ReadOptions {
-            table: table.to_owned(),
-            columns: columns.to_vec(),
-            needs_all_rows: true,
-            wait_policy: self.wait_policy.clone(),
-            ..ReadOptions::default()
-        };
-        Ok(database::Reader::open(&self.url, self.password.as_deref(), options)?.typed_columns())
-    }
-
-    /// Starts the snapshot with the ID `id`. `gap` is a known reason not to follow the table in the log.
-    pub(crate) fn snapshot(
-        &mut self,
-        table: &str,
-        columns: &[String],
-        id: u64,
-        mut gap: Option<Warning>,
-    ) -> database::Result<(TableSnapshot, Sequel)> {
-        let options = ReadOptions {
+    /// Returns the options that read these columns of a table, or all.
+    pub(crate) fn read_options(&self, table: &str, columns: &[String]) -> ReadOptions {
+        ReadOptions {
             table: table.to_owned(),
             columns: columns.to_vec(),
             needs_all_rows: true,
             batch_rows: SNAPSHOT_BATCH_ROWS,
             wait_policy: self.wait_policy.clone(),
             ..ReadOptions::default()
-        };
+        }
+    }
+
+    /// Returns these columns of a table, or all.
+    pub(crate) fn columns(&self, table: &str, columns: &[String]) -> database::Result<SourceColumns> {
+        Ok(database::Reader::open(&self.url, self.password.as_deref(), self.read_options(table, columns))?
+            .typed_columns())
+    }
+
+    /// Returns the start of a range of a table, with about this many rows; `None` if the table has another order.
+    pub(crate) fn first_rows_of(
+        &self,
+        table: &str,
+        range: &KeyRange,
+        rows: u32,
+    ) -> database::Result<Option<KeyRange>> {
+        database::first_rows_of(
+            range,
+            rows,
+            &self.url,
+            self.password.as_deref(),
+            &self.read_options(table, &[]),
+        )
+    }
+
+    /// Starts to read rows of a followed table, with all changes that the log has given. Returns `None` if the log can
+    /// no longer have its changes.
+    pub(crate) fn read_range(&mut self, options: ReadOptions) -> database::Result<Option<TableSnapshot>> {
+        let Some(log) = &mut self.log else { return Ok(None) };
+        Ok(log.snapshot(options)?.ok().map(|(rows, _)| rows))
+    }
+
+    /// Starts the snapshot with the ID `id`. `gap` is a known reason not to follow the table in the log; such a table is
+    /// read whole.
+    pub(crate) fn snapshot(
+        &mut self,
+        options: ReadOptions,
+        id: u64,
+        mut gap: Option<Warning>,
+    ) -> database::Result<(TableSnapshot, Sequel)> {
         if let Some(log) = self.log.as_mut().filter(|_| gap.is_none()) {
             match log.snapshot(options.clone())? {
                 Ok((snapshot, bookmark)) => return Ok((snapshot, Sequel::Changes(Box::new(bookmark)))),
                 Err(reason) => gap = Some(reason),
             }
         }
+        let options = ReadOptions { range: None, ..options };
         self.log.as_mut().map_or(Ok(()), |log| log.check_whole_copy(&options))?;
         // Other consumers order records by this position.
         let lsn = self

@@ -7,10 +7,9 @@ use cli::{Answer, Context, Out};
 use database::{ReadOptions, Reader, WaitPolicy};
 use serde_json::{Map, Value};
 use streaming_records::SourceColumns;
+use table_feed::{Job, with_hint};
 
 use crate::Description;
-use crate::job::Job;
-use crate::run::with_hint;
 
 /// The size limit of the variable. Linux starts no program with one of more than 128 KiB.
 const MAX_VARIABLE_BYTES: usize = 100 << 10;

@@ -43,6 +43,8 @@
 //! - `sqlite:PATH`, without `cdc`
 //! - `postgres://USER@HOST:PORT/DATABASE`, all three modes
 //! - `mysql://USER@HOST:PORT/DATABASE` for `MariaDB` and `MySQL`, all three modes
+//! - `clickhouse://USER@HOST:PORT/DATABASE`, its HTTP interface, and `redshift://…`, without `cdc`. Their tables have no key,
+//!   and a replaced one is not noticed. Both take PostgreSQL's TLS parameters; for plain HTTP add `?sslmode=disable`.
 //!
 //! You can use the URL that your service hands out, its JDBC form, or libpq's `host=… dbname=…`. Give the
 //! password with `--password`, or keep the whole URL in `env:NAME` or `file:PATH`. A parameter that only tunes
@@ -63,7 +65,8 @@
 //!
 //! # Pools and failover
 //! All modes work behind a transaction pool such as `PgBouncer`, and leave nothing on its connections. Change
-//! capture needs no replication connection, but two of the pool's when columns or partitions change.
+//! capture reads PostgreSQL through a replication connection. If the pool or `max_wal_senders` forbids that, it warns and
+//! polls the slot. That costs the server more, and takes two of the pool's connections when columns or partitions change.
 //!
 //! A URL can list hosts: `postgres://app@db1,db2/shop`. A run uses the first that answers; change capture from
 //! PostgreSQL uses the primary. If that host fails, the status is 3, and the next run continues on another.
@@ -367,7 +370,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let job = job::Job::from_args(args)?;
+    let job = job::from_args(args)?;
     let mut counts = run::Counts::default();
     let extract_result = run::run(&job, args, out, &mut counts)
         .map_err(|error| if args.pipeline.is_some() { with_document_keys(error) } else { error });

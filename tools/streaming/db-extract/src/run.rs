@@ -2,20 +2,19 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use batch_spool::Spool;
 use cli::{Answer, Context, Error, Out, ResumableFile};
-use database::{
-    Batch, CdcOptions, ChangeStream, Overlap, PollStatus, ReadOptions, Reader, Scalar, TableMatch, WaitPolicy,
-};
+use database::{Batch, Overlap, PollStatus, Reader, WaitPolicy};
+use pipeline::Mode;
 use process::StopSignal;
 use streaming_records::{Checkpoint, LogPosition, SourceColumns};
+use table_feed::{Job, remember_key, with_hint};
 
 use crate::ack::Acks;
-use crate::job::Job;
 use crate::state::State;
-use crate::{Args, Mode, columns};
+use crate::{Args, columns};
 
 const METRICS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -71,16 +70,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         }
         None => (None, None),
     };
-    let checkpoint =
-        saved_checkpoint.unwrap_or_else(|| Checkpoint { of: job.description(), ..Checkpoint::default() });
-    if !job.has_description(&checkpoint.of) {
-        let reason = format!("it belongs to the {}, not to the {}", checkpoint.of, job.description());
-        return Err(Error::invalid("continuing from the state", reason).hint("remove it to start over"));
-    }
-    let should_resnapshot =
-        args.resnapshot || job.resnapshot.is_some() && job.resnapshot != checkpoint.resnapshot;
-    let mut checkpoint = if should_resnapshot { without_position(checkpoint) } else { checkpoint };
-    checkpoint.resnapshot.clone_from(&job.resnapshot);
+    let (checkpoint, should_resnapshot) = job.resume(saved_checkpoint, args.resnapshot)?;
     let out_file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
     let into_spool = match &state {
         Some(state) => {
@@ -103,7 +93,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         out_file,
         into_spool,
         state,
-        checkpoint: Checkpoint { of: job.description(), ..checkpoint },
+        checkpoint,
         acks,
         counts,
         source_columns: None,
@@ -132,67 +122,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     }
 }
 
-/// Returns a checkpoint from which all rows are read again. The output continues, and a slot stays this job's.
-fn without_position(mut checkpoint: Checkpoint) -> Checkpoint {
-    remember_key(&mut checkpoint, &[]);
-    let Checkpoint { of, rows, bytes, log, former_keys, .. } = checkpoint;
-    Checkpoint {
-        of,
-        rows,
-        bytes,
-        former_keys,
-        log: log.map(|_| LogPosition::default()),
-        ..Checkpoint::default()
-    }
-}
-
-/// Adds the checkpoint's key to the former ones, unless it is `new_key`.
-fn remember_key(checkpoint: &mut Checkpoint, new_key: &[String]) {
-    let key = checkpoint.key.clone().filter(|key| !key.is_empty() && !database::is_same_key(key, new_key));
-    checkpoint.former_keys.extend(key.filter(|key| !checkpoint.former_keys.contains(key)));
-}
-
-fn open_reader(
-    job: &Job,
-    checkpoint: &Checkpoint,
-    has_state: bool,
-    cancellation: WaitPolicy,
-) -> database::Result<Reader> {
-    let parse_scalar = |value: &serde_json::Value| serde_json::from_value(value.clone()).ok();
-    let after = checkpoint.position.as_ref().and_then(|position| position.iter().map(parse_scalar).collect());
-    let should_track_overlap = job.mode == Mode::Incremental && (job.overlap.ms > 0 || has_state);
-    let overlap = should_track_overlap.then(|| Overlap::new(job.overlap.ms, &checkpoint.seen)).transpose()?;
-    Reader::open(
-        &job.url,
-        job.password.as_deref(),
-        ReadOptions { after, overlap, wait_policy: cancellation, ..job.query.clone() },
-    )
-}
-
-/// Adds `context` to a database error, and keeps its hint.
-pub(crate) fn with_hint<T>(context: &str, result: database::Result<T>) -> cli::Result<T> {
-    let hint = result.as_ref().err().and_then(|error| error.hint.clone());
-    result.context(context).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
-}
-
-/// Fails if the columns or the key differ from those in the checkpoint, unless `accept` is set.
-fn check_schema(before: &Checkpoint, reader: &Reader, accept: bool) -> cli::Result<()> {
-    let column_change = database::describe_schema_change(&before.columns, reader.columns());
-    let key_change = database::describe_key_change(before.key.as_deref(), &reader.source_columns().key);
-    let (reason, hint) = match (column_change, key_change) {
-        _ if accept || before.columns.is_empty() => return Ok(()),
-        (None, None) => return Ok(()),
-        (Some(columns), None) => (columns, database::ACCEPT_SCHEMA_HINT),
-        (Some(columns), Some(key)) => (format!("{columns}; {key}"), database::ACCEPT_KEY_HINT),
-        (None, Some(key)) => (key, database::ACCEPT_KEY_HINT),
-    };
-    Err(Error::invalid("continuing from the state", format!("schema_changed: {reason}")).hint(hint))
-}
-
 const SPOOL_CONTEXT: &str = "keeping rows for --into";
-
-/// The pause before polling again when a table has no changes.
-const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Copies rows from the database to the output, and checkpoints the progress.
 struct Extractor<'a> {
@@ -218,58 +148,18 @@ struct Extractor<'a> {
 impl Extractor<'_> {
     /// Reads a table to its end, in snapshot or incremental mode.
     fn read_table(&mut self, job: &Job) -> cli::Result<()> {
-        let context = self.context.clone();
-        let mut reader = with_hint(
-            &context,
-            open_reader(job, &self.checkpoint, self.state.is_some(), WaitPolicy::until_stop(&self.stop)),
-        )?;
-        check_schema(&self.checkpoint, &reader, job.capture.accept_schema)?;
-        if self.state.is_some() && !reader.is_ordered() {
-            let reason = "no unique columns: an interrupted read could not continue";
-            return Err(Error::invalid(context, reason)
-                .hint("leave out --state, or give a --cursor of unique columns"));
-        }
-        if self.state.is_some() {
-            self.check_table(job, &mut reader)?;
-        }
-        self.checkpoint.columns = reader.columns().to_vec();
+        let mut reader =
+            job.open_table(&mut self.checkpoint, self.state.is_some(), WaitPolicy::until_stop(&self.stop))?;
         self.describe_rows(reader.source_columns())?;
-        self.checkpoint.key = Some(reader.source_columns().key.clone());
-        self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
+        self.counts.null_cursor_column = with_hint(&self.context, reader.find_null_cursor_column())?;
         let read_result = self.read_batches(job, &mut reader);
         if self.unsaved_rows > 0 && !self.out.is_closed() {
             self.save_with_overlap(&reader)?;
         }
-        self.warn_if_cursor_in_future(job);
-        read_result
-    }
-
-    /// Fails if the table is not the one that the checkpoint's position belongs to, unless gaps are accepted.
-    fn check_table(&mut self, job: &Job, reader: &mut Reader) -> cli::Result<()> {
-        let current = with_hint(&self.context, reader.sample(self.checkpoint.position.is_some()))?;
-        let table_match = self.checkpoint.sample.as_ref().map_or(TableMatch::Same, |stored| {
-            database::compare_samples((stored, &self.checkpoint.columns), (&current, reader.columns()))
-        });
-        let (hint, replaced) = (
-            "--resnapshot reads all rows again",
-            "the table was created again with other rows: those up to the state's position would be skipped",
-        );
-        match table_match {
-            TableMatch::Same => {}
-            TableMatch::Replaced if !job.capture.accept_gaps => {
-                return Err(Error::invalid(&self.context, format!("table_replaced: {replaced}"))
-                    .hint(format!("{hint}; --accept-gaps continues without them")));
-            }
-            TableMatch::Replaced | TableMatch::RowsDiffer => cli::warn_with_hint(
-                format!(
-                    "{}: rows up to the state's position were changed or replaced, and are not read again",
-                    self.context
-                ),
-                hint,
-            ),
+        if self.state.is_some() {
+            job.warn_if_cursor_in_future(&self.checkpoint);
         }
-        self.checkpoint.sample = Some(current);
-        Ok(())
+        read_result
     }
 
     /// Tells the commands of `--into` the columns of the next rows. Another key starts another batch.
@@ -293,25 +183,6 @@ impl Extractor<'_> {
         Ok(())
     }
 
-    /// Warns if the cursor is in the future: one row with a wrong clock hides all rows written after it.
-    fn warn_if_cursor_in_future(&self, job: &Job) {
-        let position = self.checkpoint.position.as_ref().and_then(|position| position.first());
-        let (Some(column), Some(last_cursor_value)) =
-            (job.query.cursor.first(), position.and_then(|value| value.as_str()))
-        else {
-            return;
-        };
-        if self.state.is_some() && is_in_future(last_cursor_value, SystemTime::now()) {
-            cli::warn_with_hint(
-                format!(
-                    "{}: the last {column} is {last_cursor_value}, in the future: rows with earlier times will be missed",
-                    self.context
-                ),
-                "correct that row's time, then `position` in the state",
-            );
-        }
-    }
-
     fn read_batches(&mut self, job: &Job, reader: &mut Reader) -> cli::Result<()> {
         let context = self.context.clone();
         let mut batch = Batch::default();
@@ -321,14 +192,7 @@ impl Extractor<'_> {
             if self.out.is_closed() {
                 return Ok(());
             }
-            if let Some(sample) = &mut self.checkpoint.sample {
-                database::extend_sample(sample, &batch.lines);
-            }
-            if batch.position.is_some() {
-                self.checkpoint.position =
-                    batch.position.as_deref().map(position_to_json).transpose().invalid(&context)?;
-            }
-            self.checkpoint.done = !has_more && job.mode == Mode::Snapshot;
+            job.advance(&mut self.checkpoint, &batch, has_more)?;
             self.unsaved_rows += batch.rows;
             let overlap_rows = reader.overlap().map_or(0, Overlap::rows) as u64;
             if !has_more || is_checkpoint_due(self.unsaved_rows, overlap_rows) {
@@ -358,16 +222,7 @@ impl Extractor<'_> {
     /// Delivers the existing rows and then the changes, until a signal arrives or `--until now` is reached.
     fn capture_changes(&mut self, job: &Job) -> cli::Result {
         let context = self.context.clone();
-        let query = ReadOptions { wait_policy: WaitPolicy::until_stop(&self.stop), ..job.query.clone() };
-        let cdc_options = CdcOptions {
-            resume_from: self.checkpoint.log.clone(),
-            columns: self.checkpoint.columns.clone(),
-            key: self.checkpoint.key.clone(),
-            has_delivered_rows: self.checkpoint.rows > 0,
-            ..job.capture.clone()
-        };
-        let mut changes =
-            with_hint(&context, ChangeStream::open(&job.url, job.password.as_deref(), query, cdc_options))?;
+        let mut changes = job.open_changes(&self.checkpoint, WaitPolicy::until_stop(&self.stop))?;
         if changes.needs_snapshot() {
             // Save the state first, to record that a slot created from here on belongs to this job.
             self.checkpoint.log = Some(LogPosition::default());
@@ -421,7 +276,7 @@ impl Extractor<'_> {
                     return Ok(Answer::No);
                 }
                 PollStatus::More => self.throttle(),
-                PollStatus::Idle => drop(self.stop.sleep(IDLE_POLL_INTERVAL)),
+                PollStatus::Idle => drop(self.stop.sleep(changes.idle_pause())),
             }
             if self.stop.is_requested() {
                 return self.interrupted_result();
@@ -532,15 +387,6 @@ impl Extractor<'_> {
     }
 }
 
-/// Whether a time is more than a day after `now`, which no time zone can explain.
-fn is_in_future(time: &str, now: SystemTime) -> bool {
-    values::time::parse_system_time(time).is_some_and(|time| time > now + Duration::from_hours(24))
-}
-
-fn position_to_json(position: &[Scalar]) -> Result<Vec<serde_json::Value>, serde_json::Error> {
-    position.iter().map(serde_json::to_value).collect()
-}
-
 /// Whether a checkpoint is due. The more rows of the `--overlap` period it lists, the less often it is
 /// written, so that writing it costs no more than reading the rows.
 fn is_checkpoint_due(unsaved_rows: u64, overlap_rows: u64) -> bool {
@@ -555,13 +401,6 @@ fn rows_to_f64(rows: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn detects_a_cursor_more_than_a_day_in_the_future() {
-        let now = values::time::parse_system_time("2026-03-02T10:00:00Z").unwrap();
-        assert!(is_in_future("2062-03-02 10:01:00", now) && !is_in_future("2026-03-02 23:59:59", now));
-        assert!(!is_in_future("no time", now));
-    }
 
     #[test]
     fn checkpoint_writes_grow_linearly_with_rows_of_one_timestamp() {

@@ -21,7 +21,8 @@ impl Captures {
     pub(crate) fn findings(&self, connection: &Connection, lags: &[Lag]) -> cli::Result<Vec<Finding>> {
         let is_selected = |name: &str| self.step.as_ref().is_none_or(|step| step == name);
         let mut findings = Vec::new();
-        for capture in &self.pipeline.captures {
+        let sources: Vec<_> = self.pipeline.captured_sources().map(|(_, capture)| capture).collect();
+        for capture in self.pipeline.captures.iter().chain(&sources) {
             let sinks: Vec<&Sink> =
                 self.pipeline.sinks_of(capture).filter(|sink| is_selected(sink.name())).collect();
             if sinks.is_empty() && !is_selected(&capture.name) {

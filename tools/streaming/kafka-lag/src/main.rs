@@ -51,13 +51,15 @@
 //!
 //! # Captures
 //!
-//! For the captures of a pipeline and their sinks, it also prints findings, each with its remedy. One that fails gives
+//! For the captures of a pipeline, their sinks, and sources with `state: kafka`, it also prints findings, each with its remedy. One that fails gives
 //! status 1 at once. An empty or idle table is healthy.
 //!
 //! - `step-silent`: a step has made no progress for `watch.lag_for`; it has the step's last error
 //! - `sink-stuck`: a message has waited that long, beyond the sink's commit interval
 //! - `slot-size`: the slot retains more log than `watch.slot_max`
 //! - `table-stopped`, `table-rejects`, `copy-incomplete`: a table or one of its copies
+//! - `copy-differs`: the continuous comparison has found wrong rows; it has their keys
+//! - `copy-proven`: the time at which a copy was last found equal; a warning if that is more than a week ago, or never
 //! - `table-copying`, `table-limit`: warnings, for a snapshot under way, and a table that is dropped or not in the log
 //!
 //! # Metrics
@@ -228,6 +230,7 @@ fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQue
     if query.groups.is_empty()
         && query.optional_groups.is_empty()
         && !document.captures.iter().any(|capture| step.is_none_or(|name| name == capture.name))
+        && !document.captured_sources().any(|(source, _)| step.is_none_or(|name| name == source.name))
     {
         let names: Vec<_> = readers.iter().map(|reader| reader.0).collect();
         let hint = if names.is_empty() {

@@ -1,15 +1,14 @@
 //! Converts Avro and Protobuf messages from and to JSON, with a schema registry.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use cli::Context;
 use pipeline::Pipeline;
 use process::StopSignal;
 use schema_registry_options::{DecodeError, Decoded, Decoder, Encoders};
+use topic_messages::InvalidMessage;
 
 use crate::Args;
-use crate::format::{InvalidMessage, ProducerRecord};
 use crate::job::Endpoint;
 
 /// The decoder of the source topic and the encoders of the destination topic.
@@ -17,7 +16,7 @@ use crate::job::Endpoint;
 pub(crate) struct Codec {
     /// `None` without a registry.
     decoder: Option<Decoder>,
-    encoders: Encoders,
+    pub(crate) encoders: Encoders,
 }
 
 impl Codec {
@@ -64,20 +63,5 @@ impl Codec {
             Err(DecodeError::Message(reason)) => Ok(Err(InvalidMessage::field("value", reason))),
             Err(error) => Err(error).context("decoding a message"),
         }
-    }
-
-    /// Encodes the key and the value of a record, if they have a schema.
-    pub(crate) fn encode(&self, record: &mut ProducerRecord) -> Result<(), InvalidMessage> {
-        if let (Some(encoder), Some(key)) = (&self.encoders.key, &mut record.key) {
-            let mut framed = Vec::new();
-            encoder.encode_key(key, &mut framed).map_err(InvalidMessage::new)?;
-            *key = Cow::Owned(framed);
-        }
-        if let (Some(encoder), Some(value)) = (&self.encoders.value, &mut record.value) {
-            let mut framed = Vec::with_capacity(value.len());
-            encoder.encode(value, &mut framed).map_err(|reason| InvalidMessage::field("value", reason))?;
-            *value = Cow::Owned(framed);
-        }
-        Ok(())
     }
 }

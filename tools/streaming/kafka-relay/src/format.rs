@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use topic_messages::{InvalidMessage, ProducerRecord};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LineFormat {
     /// A JSON record with key, headers and timestamp.
@@ -10,43 +12,6 @@ pub(crate) enum LineFormat {
     Raw,
     /// The output of `kcat -J`.
     Kcat,
-}
-
-pub(crate) type Bytes<'a> = Cow<'a, [u8]>;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ProducerRecord<'a> {
-    pub(crate) partition: Option<i32>,
-    pub(crate) time_ms: Option<i64>,
-    pub(crate) key: Option<Bytes<'a>>,
-    pub(crate) value: Option<Bytes<'a>>,
-    pub(crate) headers: Vec<(Bytes<'a>, Option<Bytes<'a>>)>,
-}
-
-/// The reason why a message is rejected.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct InvalidMessage {
-    pub(crate) field: Option<String>,
-    pub(crate) error: String,
-}
-
-impl InvalidMessage {
-    pub(crate) fn new(error: impl Into<String>) -> Self {
-        Self { field: None, error: error.into() }
-    }
-
-    pub(crate) fn field(field: &str, error: impl Into<String>) -> Self {
-        Self { field: Some(field.to_owned()), error: error.into() }
-    }
-}
-
-impl std::fmt::Display for InvalidMessage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.field {
-            Some(field) => write!(f, "{field}: {}", self.error),
-            None => f.write_str(&self.error),
-        }
-    }
 }
 
 pub(crate) fn parse_line(format: LineFormat, line: &[u8]) -> Result<ProducerRecord<'_>, InvalidMessage> {

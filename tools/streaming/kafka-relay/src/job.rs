@@ -5,9 +5,10 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kafka::{Connection, Partitioner};
+use kafka::Connection;
 use pipeline::{Size, Span};
 use streaming_records::SourceColumns;
+use topic_messages::{Header, Partitioning};
 
 use crate::Args;
 use crate::codec::Codec;
@@ -192,28 +193,13 @@ fn check_conflicts(args: &Args, from: &Endpoint, to: &Endpoint, key_paths: &[Str
     Ok(())
 }
 
-/// Returns the key of the source table. Fails if the messages would get one that it has given up.
+/// Returns the key of the source table.
 fn source_key(key_paths: &[String]) -> cli::Result<Vec<String>> {
     let columns =
         std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
     let columns = columns.unwrap_or_default();
-    if !columns.is_former_key(key_paths) {
-        return Ok(columns.key);
-    }
-    let (old_key, key) = (key_paths.join(", "), columns.key.join(","));
-    let reason = format!(
-        "schema_changed: ({old_key}) is no longer the key of the source, so its copies would lose rows"
-    );
     // The batch may be waiting in front of a new snapshot.
-    if cli::accepts_gaps() {
-        cli::warn(reason);
-        return Ok(columns.key);
-    }
-    let new_key =
-        if key.is_empty() { "give the source a key".to_owned() } else { format!("use --key {key}") };
-    Err(Error::invalid("reading arguments", reason).hint(format!(
-        "{new_key}, or in PostgreSQL restore the replica identity; then fill a new table by db-extract --resnapshot"
-    )))
+    topic_messages::check_source_key(&columns, key_paths, cli::accepts_gaps()).map(|()| columns.key)
 }
 
 impl FromStr for Endpoint {
@@ -237,75 +223,6 @@ fn parse_topic_name(name: &str) -> Result<String, String> {
         ));
     }
     Ok(name.to_owned())
-}
-
-/// The strategy that chooses a message's partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Partitioning {
-    /// Hash the key with this partitioner.
-    Key(Partitioner),
-    /// Keep the partition that the message came from.
-    Keep,
-    /// Always use this partition.
-    Fixed(i32),
-}
-
-impl FromStr for Partitioning {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "crc32" | "consistent" => Ok(Self::Key(Partitioner::Consistent)),
-            "murmur2" => Ok(Self::Key(Partitioner::Murmur2)),
-            "keep" => Ok(Self::Keep),
-            _ => text.parse().ok().filter(|number| *number >= 0).map(Self::Fixed).ok_or_else(|| {
-                format!("`{text}` is not one of: murmur2, crc32, consistent, keep, or a partition's number")
-            }),
-        }
-    }
-}
-
-/// A header that `--header` adds to each message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Header {
-    pub(crate) name: String,
-    pub(crate) value: HeaderValue,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum HeaderValue {
-    /// The same text for every message, from `--header NAME=TEXT`.
-    Text(String),
-    /// The path of a field in the message's value.
-    Field(String),
-}
-
-impl Header {
-    /// Returns the path of the field that the header's value is taken from.
-    pub(crate) fn path(&self) -> Option<&String> {
-        match &self.value {
-            HeaderValue::Field(path) => Some(path),
-            HeaderValue::Text(_) => None,
-        }
-    }
-}
-
-impl FromStr for Header {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (name, value) = text
-            .split_once('=')
-            .filter(|(name, _)| !name.is_empty())
-            .ok_or_else(|| format!("`{text}` is neither NAME=TEXT nor NAME=/FIELD"))?;
-        let value = if value.starts_with('/') {
-            ndjson::FieldSelector::new().select(value).map_err(|error| error.to_string())?;
-            HeaderValue::Field(value.to_owned())
-        } else {
-            HeaderValue::Text(value.to_owned())
-        };
-        Ok(Self { name: name.to_owned(), value })
-    }
 }
 
 /// The position at which reading starts if no offset is stored.
@@ -428,6 +345,8 @@ impl FromStr for RejectTarget {
 
 #[cfg(test)]
 mod tests {
+    use topic_messages::HeaderValue;
+
     use super::*;
 
     #[test]

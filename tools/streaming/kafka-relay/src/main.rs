@@ -140,17 +140,13 @@ mod batch_marker;
 mod codec;
 mod format;
 mod job;
-mod key_change;
 mod output;
-mod partitioner_check;
-mod prepare;
 mod progress;
 mod rejects;
 mod state;
 mod stdin;
 mod target;
 mod topic;
-mod value_fields;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -212,10 +208,10 @@ struct Args {
     key_text: Option<String>,
     /// How to choose the partition: murmur2, consistent (crc32), keep, or a number [default: consistent, or the document's]
     #[arg(long, value_name = "PARTITIONER")]
-    partitioner: Option<job::Partitioning>,
+    partitioner: Option<topic_messages::Partitioning>,
     /// Add a header: NAME=TEXT, or NAME=/FIELD of the value
     #[arg(long = "header", value_name = "NAME=…")]
-    headers: Vec<job::Header>,
+    headers: Vec<topic_messages::Header>,
     /// Where to start if the group has no offset: earliest, latest, ts:TIME
     #[arg(long, value_name = "POSITION", default_value = "earliest")]
     from_offset: job::StartPosition,

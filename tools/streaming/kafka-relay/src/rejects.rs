@@ -3,8 +3,8 @@
 use cli::Error;
 use kafka::OutgoingMessage;
 use records::Reject;
+use topic_messages::InvalidMessage;
 
-use crate::format::InvalidMessage;
 use crate::job::RejectTarget;
 use crate::progress::Result;
 use crate::target::Target;

@@ -6,10 +6,11 @@ use cli::{BatchId, Context, Error};
 use ndjson::{FieldNameChecker, Line, LineReader};
 use process::StopSignal;
 use row_options::{InvalidRow, Rows};
+use topic_messages::{Header, InvalidMessage};
 
 use crate::batch_marker::BatchMarker;
-use crate::format::{self, InvalidMessage, LineFormat};
-use crate::job::{Endpoint, Header, Job};
+use crate::format::{self, LineFormat};
+use crate::job::{Endpoint, Job};
 use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error};
 use crate::rejects::{Rejection, Rejects};
 use crate::target::Target;

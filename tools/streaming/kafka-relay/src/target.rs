@@ -6,12 +6,13 @@ use kafka::{
     CommittedOffset, DeliveredOffsets, GroupMetadata, OffsetRange, OutgoingMessage, Partitioner, Producer,
     TopicPartition,
 };
+use topic_messages::{
+    Delivery, InvalidMessage, PartitionerCheck, Partitioning, ProducerRecord, RecordPreparer, Settings,
+};
 
 use crate::codec::Codec;
-use crate::format::{InvalidMessage, ProducerRecord};
-use crate::job::{Job, Partitioning, RejectTarget};
-use crate::partitioner_check::PartitionerCheck;
-use crate::prepare::{Delivery, RecordPreparer};
+use crate::format::LineFormat;
+use crate::job::{Job, RejectTarget};
 use crate::progress::{RelayError, Result, map_kafka_error};
 
 /// The destination topic and its producer.
@@ -48,7 +49,17 @@ impl Target {
         if txn_id.is_some() {
             producer.init_transactions().map_err(map_kafka_error(&context))?;
         }
-        let preparer = RecordPreparer::new(job, partition_count);
+        let settings = Settings {
+            key_paths: job.key_paths.clone(),
+            source_key: job.source_key.clone(),
+            key_text: job.key_text.clone(),
+            headers: job.headers.clone(),
+            partitioning: job.partitioning,
+            max_message_bytes: job.max_message_bytes,
+            has_own_keys: job.format != LineFormat::Raw,
+        };
+        let preparer = RecordPreparer::new(&settings, partition_count);
+        let has_choice = partition_count > 1 && matches!(job.partitioning, Partitioning::Key(_));
         Ok(Self {
             topic: topic.to_owned(),
             context,
@@ -57,7 +68,9 @@ impl Target {
             codec: job.codec.clone(),
             is_transactional: txn_id.is_some(),
             added_count: 0,
-            partitioner_check: PartitionerCheck::new(job).filter(|_| partition_count > 1),
+            partitioner_check: has_choice.then(|| {
+                PartitionerCheck::new(&job.connection, partitioner, job.is_partitioner_from_document)
+            }),
             earlier_ranges: BTreeMap::new(),
         })
     }
@@ -69,7 +82,7 @@ impl Target {
 
     /// Sends a record. Returns the reason if it must be rejected instead.
     pub(crate) fn send(&mut self, mut record: ProducerRecord) -> Result<Option<InvalidMessage>> {
-        let delivery = match self.prepare(&mut record) {
+        let delivery = match self.preparer.build(&mut record, &self.codec.encoders) {
             Ok(delivery) => delivery,
             Err(invalid) => return Ok(Some(invalid)),
         };
@@ -98,28 +111,10 @@ impl Target {
         Ok(None)
     }
 
-    fn prepare(&mut self, record: &mut ProducerRecord) -> std::result::Result<Delivery, InvalidMessage> {
-        let mut delivery = self.preparer.prepare(record)?;
-        if let Delivery::KeyChange(for_old_key) = &mut delivery {
-            self.codec.encode(for_old_key)?;
-            self.preparer.check_size(for_old_key)?;
-        }
-        self.codec.encode(record)?;
-        self.preparer.check_size(record).map(|()| delivery)
-    }
-
     fn produce(&self, record: &ProducerRecord) -> Result<()> {
-        let headers: Vec<_> =
-            record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref())).collect();
-        let message = OutgoingMessage {
-            topic: &self.topic,
-            partition: record.partition,
-            key: record.key.as_deref(),
-            value: record.value.as_deref(),
-            time_ms: record.time_ms,
-            headers: &headers,
-        };
-        self.producer.send(&message).map_err(map_kafka_error(&self.context))
+        record
+            .send_to(&self.topic, |message| self.producer.send(message))
+            .map_err(map_kafka_error(&self.context))
     }
 
     /// Returns the number of messages added since the last call: halves of updates, and copies of truncates.

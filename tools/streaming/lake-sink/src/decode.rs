@@ -8,6 +8,7 @@ use lake::{InvalidRow, RowIdentity};
 use ndjson::FieldNameChecker;
 use process::StopSignal;
 use schema_registry_options::{DecodeError, Decoded, Decoder, NEEDS_REGISTRY, is_framed};
+use streaming_records::SourceColumns;
 
 use crate::Args;
 use crate::job::Job;
@@ -20,6 +21,8 @@ pub(crate) struct MessageDecoder {
     decoder: Option<Decoder>,
     /// The schema of each topic's last message, whose column types the loader has.
     schema_ids: BTreeMap<String, Option<u32>>,
+    /// The header with the column types that each topic's source has last sent.
+    column_headers: BTreeMap<String, Vec<u8>>,
     /// The JSON of the current message's key and value.
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
@@ -29,7 +32,32 @@ impl MessageDecoder {
     pub(crate) fn new(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let registry =
             args.registry.connect(job.kafka.as_ref().and_then(|kafka| kafka.registry.as_ref()), stop)?;
-        Ok(Self { decoder: registry.map(Decoder::new), schema_ids: BTreeMap::new(), key: None, value: None })
+        Ok(Self {
+            decoder: registry.map(Decoder::new),
+            schema_ids: BTreeMap::new(),
+            column_headers: BTreeMap::new(),
+            key: None,
+            value: None,
+        })
+    }
+
+    /// Declares the columns of a message's header, if they are new.
+    #[inline]
+    fn read_columns<'a>(
+        &mut self,
+        run: &mut RunState,
+        topic: &str,
+        mut headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+    ) {
+        // A capture marks its messages first, and their sinks take the key and the types in another way.
+        let Some((SourceColumns::HEADER, Some(json))) = headers.next() else { return };
+        if self.column_headers.get(topic).is_none_or(|known| known != json) {
+            self.column_headers.insert(topic.to_owned(), json.to_vec());
+            run.declare_columns(
+                topic,
+                &SourceColumns { key: Vec::new(), ..serde_json::from_slice(json).unwrap_or_default() },
+            );
+        }
     }
 
     /// Decodes a message of a schema registry, and declares the columns of a new schema. Returns the key and the value
@@ -69,6 +97,11 @@ impl MessageDecoder {
         row: Row,
     ) -> cli::Result<()> {
         let raw = Decoded { key: message.key.as_deref(), value: message.value.as_deref() };
+        self.read_columns(
+            loader.run(),
+            topic,
+            message.headers.iter().map(|(name, value)| (&**name, value.as_deref())),
+        );
         let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
         if let Some(reason) = problem {
             loader.finish_sampling(topic)?;
@@ -105,6 +138,7 @@ impl MessageDecoder {
         expected_fields: &mut FieldNameChecker,
     ) -> cli::Result<()> {
         let (topic, raw) = (message.topic(), Decoded { key: message.key(), value: message.value() });
+        self.read_columns(loader.run(), topic, message.headers());
         let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
         let identity = fingerprint(message);
         let row = Row {

@@ -10,31 +10,45 @@ pub(crate) enum DatabaseKind {
     Postgres,
     Mysql,
     Sqlite,
+    /// Any other, with the driver that the document names.
+    Other,
 }
 
+/// A database as NiFi connects to it.
+pub(crate) struct Connection {
+    pub(crate) kind: DatabaseKind,
+    pub(crate) driver_class: String,
+    /// The values of [`ADDRESS_PARAMETERS`].
+    pub(crate) address: [String; 3],
+}
+
+impl Connection {
+    pub(crate) fn new(pipeline: &Pipeline, name: &str) -> Result<Self, String> {
+        let database = &pipeline.databases[name];
+        if let Some(driver) = &database.driver {
+            let address =
+                [url_text(pipeline, name)?, database.user.clone().unwrap_or_default(), "none".into()];
+            return Ok(Self { kind: DatabaseKind::Other, driver_class: driver.clone(), address });
+        }
+        let url = read_url(pipeline, name)?.url;
+        let (kind, driver_class) = match url {
+            Url::Postgres(_) => (DatabaseKind::Postgres, "org.postgresql.Driver"),
+            Url::Mysql(_) => (DatabaseKind::Mysql, MYSQL_DRIVER),
+            _ => (DatabaseKind::Sqlite, "org.sqlite.JDBC"),
+        };
+        Ok(Self { kind, driver_class: driver_class.to_owned(), address: address_values(&url)? })
+    }
+}
+
+pub(crate) const MYSQL_DRIVER: &str = "org.mariadb.jdbc.Driver";
+
 impl DatabaseKind {
-    pub(crate) fn from_url(url: &Url) -> Self {
-        match url {
-            Url::Postgres(_) => Self::Postgres,
-            Url::Mysql(_) => Self::Mysql,
-            Url::Sqlite(_) => Self::Sqlite,
-        }
-    }
-
-    pub(crate) fn driver_class(self) -> &'static str {
-        match self {
-            Self::Postgres => "org.postgresql.Driver",
-            Self::Mysql => "org.mariadb.jdbc.Driver",
-            Self::Sqlite => "org.sqlite.JDBC",
-        }
-    }
-
     /// Returns the value for NiFi's `Database Type` property.
     pub(crate) fn nifi_name(self) -> &'static str {
         match self {
             Self::Postgres => "PostgreSQL",
             Self::Mysql => "MySQL",
-            Self::Sqlite => "Generic",
+            Self::Sqlite | Self::Other => "Generic",
         }
     }
 
@@ -42,7 +56,15 @@ impl DatabaseKind {
     /// number of seconds, milliseconds or microseconds since 1970.
     pub(crate) fn older_than(self, column: &str, age_ms: u64) -> String {
         let text = format!("CAST({column} AS {})", if self == Self::Mysql { "CHAR" } else { "TEXT" });
+        // One more second covers columns without fractions.
+        let seconds = age_ms.div_ceil(1000) + 1;
         let (now, age) = match self {
+            // The driver translates JDBC's escapes. The column must be a timestamp.
+            Self::Other => {
+                return format!(
+                    "{column} <= {{fn TIMESTAMPADD(SQL_TSI_SECOND, -{seconds}, CURRENT_TIMESTAMP)}}"
+                );
+            }
             Self::Postgres => (
                 "EXTRACT(EPOCH FROM now())",
                 format!("EXTRACT(EPOCH FROM now() - CAST({text} AS TIMESTAMPTZ))"),
@@ -54,8 +76,6 @@ impl DatabaseKind {
         };
         let number = format!("CAST({text} AS DECIMAL(30,6))");
         let unit = format!("CASE WHEN {number} > 1e14 THEN 1e6 WHEN {number} > 1e11 THEN 1e3 ELSE 1 END");
-        // One more second covers columns without fractions.
-        let seconds = age_ms.div_ceil(1000) + 1;
         format!("CASE WHEN {text} LIKE '%-%' THEN {age} ELSE {now} - {number} / {unit} END >= {seconds}")
     }
 
@@ -75,24 +95,33 @@ impl DatabaseKind {
 pub(crate) const ADDRESS_PARAMETERS: [&str; 3] = ["url", "user", "nodes"];
 
 /// Returns the values of [`ADDRESS_PARAMETERS`] for a database URL.
-pub(crate) fn address_values(url: &Url) -> Result<[String; 3], String> {
+fn address_values(url: &Url) -> Result<[String; 3], String> {
     Ok(match url {
         Url::Sqlite(path) => [format!("jdbc:sqlite:{}", path.display()), "nobody".into(), "none".into()],
         Url::Postgres(server) => [jdbc::postgres_url(server)?, server.user.clone(), "none".into()],
         Url::Mysql(server) => [jdbc::mariadb_url(server)?, server.user.clone(), jdbc::host_list(server)?],
+        _ => {
+            return Err(format!(
+                "for {}, NiFi needs `driver` and the URL in that driver's form",
+                url.system()
+            ));
+        }
     })
 }
 
 /// Parses the URL of a database, after reading it from its secret if it has one. NiFi runs elsewhere, so libpq's
 /// variables and files do not apply.
 pub(crate) fn read_url(pipeline: &Pipeline, name: &str) -> Result<ParsedUrl, String> {
-    let url = &pipeline.databases[name].url;
-    let text = match secret_reference(url) {
-        Some(secret) => cli::read_secret(&secret).map_err(|error| error.to_string())?,
-        None => url.clone(),
-    };
-    Url::parse(text.trim(), &Environment::default())
+    Url::parse(&url_text(pipeline, name)?, &Environment::default())
         .map_err(|reason| format!("databases.{name}.url: {reason}"))
+}
+
+fn url_text(pipeline: &Pipeline, name: &str) -> Result<String, String> {
+    let url = &pipeline.databases[name].url;
+    match secret_reference(url) {
+        Some(secret) => Ok(cli::read_secret(&secret).map_err(|error| error.to_string())?.trim().to_owned()),
+        None => Ok(url.clone()),
+    }
 }
 
 /// Returns whether a database has a password: its own secret, or in the URL of a secret.
@@ -158,12 +187,19 @@ pub(crate) fn parameters(
                 "databases.{name}: a parameter of NiFi has letters, digits, `.`, `_`, `-` and blanks"
             ));
         }
-        let parsed = read_url(pipeline, name)?;
-        for warning in &parsed.warnings {
+        let warnings =
+            if database.driver.is_some() { Vec::new() } else { read_url(pipeline, name)?.warnings };
+        for warning in &warnings {
             cli::warn_with_hint(format!("databases.{name}.url: {}", warning.message), &warning.hint);
         }
         let url_secret = secret_reference(&database.url);
-        let address = if url_secret.is_some() { None } else { Some(address_values(&parsed.url)?) };
+        if url_secret.is_some() && database.driver.is_some() {
+            return Err(format!(
+                "databases.{name}.url: NiFi shows it to its users; write it in the document, and its secret in `password`"
+            ));
+        }
+        let address =
+            if url_secret.is_some() { None } else { Some(Connection::new(pipeline, name)?.address) };
         for (index, suffix) in ADDRESS_PARAMETERS.into_iter().enumerate() {
             let value = address.as_ref().map(|address| address[index].clone());
             parameters.push(parameter(

@@ -6,7 +6,7 @@ use nifi::{ProcessGroup, Version, component_type};
 use pipeline::{Mode, Pipeline, Source};
 use serde_json::Value;
 
-use crate::connection::{self, DatabaseKind};
+use crate::connection::{self, Connection};
 use crate::source::{self, Services};
 use crate::{RenderArgs, clean_command};
 
@@ -76,12 +76,12 @@ pub(crate) fn render(
     for (index, source) in (0..).zip(&sources) {
         let name = source.from.as_str();
         if !pools_by_database.contains_key(name) {
-            match database_kind(pipeline, source) {
-                Ok(db_kind) => {
+            match Connection::new(pipeline, name) {
+                Ok(database) => {
                     let mode = source.mode;
                     let has_password = connection::has_password(pipeline, name);
                     let pool = (mode != Mode::Cdc)
-                        .then(|| add_connection_pool(&mut flow, name, db_kind, has_password));
+                        .then(|| add_connection_pool(&mut flow, name, &database.driver_class, has_password));
                     pools_by_database.insert(name, pool.unwrap_or_default());
                 }
                 Err(reason) => {
@@ -152,12 +152,12 @@ fn add_shared_services(flow: &mut ProcessGroup, has_security: bool) -> Services 
 fn add_connection_pool(
     flow: &mut ProcessGroup,
     name: &str,
-    db_kind: DatabaseKind,
+    driver_class: &str,
     has_password: bool,
 ) -> String {
     let parameter = |suffix: &str| format!("#{{{name}.{suffix}}}");
     let property_values =
-        [parameter("url"), db_kind.driver_class().to_owned(), "#{drivers}".to_owned(), parameter("user")];
+        [parameter("url"), driver_class.to_owned(), "#{drivers}".to_owned(), parameter("user")];
     let property_values = property_values.into_iter().chain(has_password.then(|| parameter("password")));
     let properties = POOL_PROPERTIES.into_iter().zip(property_values).collect();
     flow.add_service(&component_type::DBCP_CONNECTION_POOL, &format!("Database {name}"), properties)
@@ -189,9 +189,4 @@ impl RenderArgs {
     pub(crate) fn document_path(&self, pipeline: &Pipeline) -> String {
         self.document.clone().unwrap_or_else(|| format!("/etc/bareplane/{}.yaml", pipeline.name))
     }
-}
-
-/// Determines the kind of database that a source reads. A URL in a secret is resolved for this.
-pub(crate) fn database_kind(pipeline: &Pipeline, source: &Source) -> Result<DatabaseKind, String> {
-    connection::read_url(pipeline, &source.from).map(|parsed| DatabaseKind::from_url(&parsed.url))
 }

@@ -60,6 +60,9 @@
 //! that they name must be on the NiFi machines; PostgreSQL's driver needs `sslkey` as PKCS #8 in DER. Settings that
 //! the drivers lack, such as sockets, are refused. The `PG…` variables do not apply.
 //!
+//! For any other system, give the database a `driver`, and that driver's URL. Names are quoted as in standard SQL, and with an
+//! `overlap` the first column of the cursor must be a timestamp.
+//!
 //! # Cleaning
 //!
 //! NiFi supports `require`, `drop`, `default`, `one_of` and `discard`, and, if the source lists its

@@ -151,7 +151,7 @@ fn local_values(
         if connection::secret_reference(&database.url).is_some() {
             let to_error = |reason| Error::invalid(format!("reading databases.{name}.url"), reason);
             let url = connection::read_url(pipeline, name).map_err(to_error)?.url;
-            let address = connection::address_values(&url).map_err(to_error)?;
+            let address = connection::Connection::new(pipeline, name).map_err(to_error)?.address;
             if let Url::Postgres(server) | Url::Mysql(server) = url {
                 let password = server.password.filter(|_| is_needed(&password_parameter));
                 values_by_name.extend(password.map(|password| (password_parameter.clone(), password)));

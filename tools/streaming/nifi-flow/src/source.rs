@@ -92,7 +92,7 @@ pub(crate) fn add_processors(
     services: &Services,
     pool_id: &str,
 ) -> Result<(), Vec<String>> {
-    let db_kind = crate::flow::database_kind(pipeline, source).map_err(|reason| vec![reason])?;
+    let db_kind = connection::Connection::new(pipeline, &source.from).map_err(|reason| vec![reason])?.kind;
     let failure_funnel = group.add_funnel("stuck", (-COLUMN_SPACING / 2, ROW_SPACING));
     let mut chain = ProcessorChain { group, next_y: 0, last_output: None, failure_funnel, rejects: vec![] };
     let mut errors = Vec::new();
@@ -234,7 +234,7 @@ fn binlog_reader(
     let database_name = &source.from;
     let mut properties = vec![
         ("MySQL Nodes", format!("#{{{database_name}.nodes}}")),
-        ("MySQL Driver Class Name", db_kind.driver_class().to_owned()),
+        ("MySQL Driver Class Name", connection::MYSQL_DRIVER.to_owned()),
         ("MySQL Driver Locations", "#{drivers}".to_owned()),
         ("Username", format!("#{{{database_name}.user}}")),
         ("Table Name Pattern", nifi::escape_regex(table)),

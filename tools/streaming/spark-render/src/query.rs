@@ -63,6 +63,9 @@ fn database_lookup(database: &Database, table: &str, job: &mut Job) -> Result<Va
             (server, url, Library::Mariadb, "org.mariadb.jdbc.Driver", "`")
         }
         Url::Sqlite(_) => return Err("executors cannot read a SQLite file; copy it to a lake".to_owned()),
+        other => {
+            return Err(format!("the job has no driver for {}; copy the table to a lake", other.system()));
+        }
     };
     job.libraries.insert(library);
     let files = &server.tls.files;

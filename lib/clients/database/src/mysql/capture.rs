@@ -1,55 +1,39 @@
 //! Reads the changes of many tables through one binlog connection.
 
-mod events;
-mod migration;
+mod router;
 
-use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
-use mysql_async::BinlogStream;
 use streaming_records::{Bookmark, LogPosition, Relation};
 
-use self::events::{MappedTable, Transaction};
+use self::router::Router;
 use super::connection::Connection;
 use super::definition::Definition;
 use super::gaps::{self, TableInfo};
-use super::gtid::GtidSet;
 use super::layout::Layout;
-use super::position::{BinlogPosition, current_position};
-use super::resume::{self, ServerInfo, Start};
+use super::log::BinlogReader;
+use super::position::BinlogPosition;
+use super::resume::{self, ServerInfo};
 use super::snapshot::{Bounds, SnapshotRequest};
 use super::table;
 use crate::capture::{
-    ChangeLog, LogOptions, MAX_BATCH_BYTES, Progress, TableSnapshot, Tables, no_key_warning,
+    ChangeLog, Goal, LogOptions, MAX_BATCH_BYTES, MAX_READ_TIME, Progress, TableSnapshot, Tables,
+    no_key_warning,
 };
 use crate::url::Server;
 use crate::{CdcOptions, Error, ReadOptions, Reader, Result, Warning};
 
 /// The server sends heartbeats, so a stream that is silent for this long is broken.
 const EVENT_TIMEOUT: Duration = Duration::from_mins(1);
-/// The time after which the reading of a backlog pauses, at the end of a transaction.
-const MAX_READ_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) struct Binlog {
-    stream: Option<Box<BinlogStream>>,
-    connection: Connection,
+    log: BinlogReader,
+    router: Router,
     server: Server,
-    server_info: ServerInfo,
-    server_id: u32,
-    lowercases_names: bool,
-    position: BinlogPosition,
-    /// The server ID and creation time of the current file.
-    file_identity: Option<String>,
-    has_format_description: bool,
-    gtids: Option<GtidSet>,
-    /// Set for a stream that starts by GTID, until `position` is a place to resume from.
-    is_seeking: bool,
     /// The position at which the reader has caught up.
     end: Option<BinlogPosition>,
-    /// The followed tables, by the ID that their events have.
-    mapped_tables: HashMap<u64, MappedTable>,
-    transaction: Transaction,
+    received_at: Instant,
 }
 
 fn with_grant(error: Error) -> Error {
@@ -61,28 +45,16 @@ fn with_grant(error: Error) -> Error {
 
 impl Binlog {
     pub(crate) fn open(server: &Server, password: Option<&str>, options: &LogOptions) -> Result<Self> {
-        let mut connection = Connection::open(server, password, &options.wait_policy)?;
-        gaps::check_settings(&mut connection)?;
-        let position = current_position(&mut connection).map_err(with_grant)?;
-        let lowercases_names =
-            connection.query_value("SELECT @@lower_case_table_names")?.as_deref() == Some("1");
-        let database =
-            if lowercases_names { server.database.to_lowercase() } else { server.database.clone() };
+        let mut log =
+            BinlogReader::open(Connection::open(server, password, &options.wait_policy)?, options.server_id)?;
+        log.end().map_err(with_grant)?;
+        let server = Server { database: log.logged_name(&server.database), ..server.clone() };
         Ok(Self {
-            stream: None,
-            server: Server { database, ..server.clone() },
-            server_info: ServerInfo::query(&mut connection)?,
-            connection,
-            server_id: options.server_id,
-            lowercases_names,
-            position,
-            file_identity: None,
-            has_format_description: false,
-            gtids: None,
-            is_seeking: false,
+            log,
+            router: Router::new(&server.database),
+            server,
             end: None,
-            mapped_tables: HashMap::new(),
-            transaction: Transaction::default(),
+            received_at: Instant::now(),
         })
     }
 
@@ -94,15 +66,17 @@ impl Binlog {
     /// in the binlog a moment before it is visible.
     fn start_transaction(&mut self, table: &str, reader: &mut Connection) -> Result<LogPosition> {
         let is_transactional =
-            TableInfo::query(&mut self.connection, &self.server.database, table)?.is_transactional;
+            TableInfo::query(&mut self.log.connection, &self.server.database, table)?.is_transactional;
         let request = SnapshotRequest {
             is_transactional,
-            ..Self::request(&self.server_info, &self.server.database, table)
+            ..Self::request(&self.log.server_info, &self.server.database, table)
         };
-        let (saw, saw_until) = match request.start(reader, &mut self.connection)? {
-            Bounds::Exact(position, _) if position.has_reached(&self.position) => (None, position),
+        let (saw, saw_until) = match request.start(reader, &mut self.log.connection)? {
+            Bounds::Exact(position, _) if position.has_reached(&self.log.position) => (None, position),
             // The changes in between have whole rows, so it does no harm to apply them again.
-            Bounds::Between(gtids, end) if self.gtids.as_ref().is_some_and(|read| gtids.contains(read)) => {
+            Bounds::Between(gtids, end)
+                if self.log.gtids.as_ref().is_some_and(|read| gtids.contains(read)) =>
+            {
                 (Some(gtids.to_string()), end)
             }
             _ => return Err(Error::unavailable("its snapshot waits for a commit").with_code("locked")),
@@ -117,7 +91,7 @@ impl Binlog {
                 .saw_until
                 .as_deref()
                 .and_then(BinlogPosition::parse)
-                .is_some_and(|end| self.position.has_reached(&end))
+                .is_some_and(|end| self.log.position.has_reached(&end))
             {
                 (snapshot.saw, snapshot.saw_until) = (None, None);
             }
@@ -128,9 +102,14 @@ impl Binlog {
 impl ChangeLog for Binlog {
     fn check_access(&mut self) -> Result<()> {
         // The ID 0 displaces no replica.
-        let mut stream =
-            resume::open_binlog(&self.connection, 0, &self.position, None).map_err(with_grant)?;
-        self.connection.wait(stream.next())?.transpose().map(drop).map_err(|error| with_grant(error.into()))
+        let end = self.log.end()?;
+        let mut stream = resume::open_binlog(&self.log.connection, 0, &end, None).map_err(with_grant)?;
+        self.log
+            .connection
+            .wait(stream.next())?
+            .transpose()
+            .map(drop)
+            .map_err(|error| with_grant(error.into()))
     }
 
     fn claim(&mut self, _stored: Option<&LogPosition>) -> Result<LogPosition> {
@@ -139,25 +118,20 @@ impl ChangeLog for Binlog {
 
     fn start(&mut self) -> Result<()> {
         if let Bounds::Exact(position, gtids) =
-            Self::request(&self.server_info, "", "").current_bounds(&mut self.connection)?
+            Self::request(&self.log.server_info, "", "").current_bounds(&mut self.log.connection)?
         {
-            (self.position, self.gtids) = (position, gtids);
+            (self.log.position, self.log.gtids) = (position, gtids);
         }
         Ok(())
     }
 
     fn resume(&mut self, stored: &LogPosition, tables: &mut Tables) -> Result<()> {
-        match self.server_info.find_start(&mut self.connection, Some(stored))? {
-            Start::Snapshot => self.start()?,
-            Start::Position(position, gtids) => {
-                (self.position, self.gtids, self.file_identity) = (position, gtids, stored.file.clone());
-            }
-            Start::After(gtids) => {
-                (self.position, self.gtids, self.is_seeking) = (BinlogPosition::default(), Some(gtids), true);
-                let recent = tables.values_mut().filter(|table| table.bookmark.snapshot.saw_until.is_some());
-                recent.for_each(|table| {
-                    table.mark_stale("the database has failed over soon after the snapshot");
-                });
+        if !self.log.resume(Some(stored))? {
+            return self.start();
+        }
+        for table in tables.values_mut() {
+            if self.log.is_seeking() && table.bookmark.snapshot.saw_until.is_some() {
+                table.mark_stale("the database has failed over soon after the snapshot");
             }
         }
         Ok(())
@@ -166,11 +140,11 @@ impl ChangeLog for Binlog {
     fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<Relation>> {
         // A switchover makes a primary a replica while it runs.
         if let Err(error) =
-            CdcOptions::default().check_gaps(Vec::from_iter(gaps::replica_gap(&mut self.connection)?))
+            CdcOptions::default().check_gaps(Vec::from_iter(gaps::replica_gap(&mut self.log.connection)?))
         {
             tables.values_mut().for_each(|table| table.mark_stale(&error.message));
         }
-        table::list_relations(&mut self.connection, &self.server)
+        table::list_relations(&mut self.log.connection, &self.server)
     }
 
     fn snapshot(
@@ -178,85 +152,72 @@ impl ChangeLog for Binlog {
         options: ReadOptions,
     ) -> Result<std::result::Result<(TableSnapshot, Bookmark), Warning>> {
         let (schema, name) = (self.server.database.clone(), options.table.clone());
-        let catalog = table::query_columns(&mut self.connection, &schema, &name)?;
+        let catalog = table::query_columns(&mut self.log.connection, &schema, &name)?;
         let layout = match Layout::new(&Definition::new(&catalog), &options.columns, catalog.len()) {
             Ok(layout) => layout,
             Err(error) => return Ok(Err(Warning::new(error.message, "leave it out of `columns`"))),
         };
-        if layout.selected_key(&table::unique_key(&mut self.connection, &schema, &name)?).is_empty() {
+        if layout.selected_key(&table::unique_key(&mut self.log.connection, &schema, &name)?).is_empty() {
             return Ok(Err(no_key_warning()));
         }
-        let mut gaps = gaps::find_gaps(&mut self.connection, &schema, &name)?;
-        gaps.extend(gaps::label_gap(&mut self.connection, &layout.columns().collect::<Vec<_>>())?);
+        let mut gaps = gaps::find_gaps(&mut self.log.connection, &schema, &name)?;
+        gaps.extend(gaps::label_gap(&mut self.log.connection, &layout.columns().collect::<Vec<_>>())?);
+        gaps.extend(gaps::encoding_gap(&mut self.log.connection, &catalog)?);
         let warnings = match CdcOptions::default().check_gaps(gaps) {
             Ok(warnings) => warnings,
             Err(error) => return Ok(Err(error.into())),
         };
-        let mut connection = Connection::open_like(&self.connection)?;
+        let mut connection = Connection::open_like(&self.log.connection)?;
         let mut included = self.start_transaction(&name, &mut connection)?;
         let reader = Reader(Box::new(table::Reader::in_transaction(connection, &self.server, options)?));
-        if table::query_columns(&mut self.connection, &schema, &name)? != catalog {
+        if table::query_columns(&mut self.log.connection, &schema, &name)? != catalog {
             return Err(Error::altered_during_start(&name));
         }
         included.definition = Some(Definition::new(&catalog).to_stored());
-        self.mapped_tables.retain(|_, mapped| mapped.name != name);
-        let mut snapshot = TableSnapshot::new(reader, [&schema, &name, &self.position.to_text()]);
+        self.router.forget(&name);
+        let mut snapshot = TableSnapshot::new(reader, [&schema, &name, &self.log.position.to_text()]);
         snapshot.warnings = warnings;
         let bookmark =
             Bookmark { columns: snapshot.columns.clone(), snapshot: included, ..Bookmark::default() };
         Ok(Ok((snapshot, bookmark)))
     }
 
-    fn read(&mut self, tables: &mut Tables) -> Result<Progress> {
-        let end = self.end.take().map_or_else(|| current_position(&mut self.connection), Ok)?;
-        let mut stream = if let Some(stream) = self.stream.take() {
-            stream
-        } else {
-            let gtids = self.gtids.as_ref().filter(|_| self.is_seeking);
-            Box::new(resume::open_binlog(&self.connection, self.server_id, &self.position, gtids)?)
-        };
-        let (started_at, mut bytes, was_partial) = (Instant::now(), 0, self.transaction.is_open());
+    fn read(&mut self, tables: &mut Tables, goal: Goal) -> Result<Progress> {
+        if self.end.is_none() && (goal == Goal::End || self.log.is_seeking()) {
+            self.end = Some(self.log.end()?);
+        }
+        let (started_at, was_partial, mut bytes) = (Instant::now(), self.log.is_in_transaction(), 0);
         let progress = loop {
-            let is_between =
-                !self.transaction.is_open() && self.position.is_resumable() && self.has_format_description;
-            let is_at_end = is_between && self.position.has_reached(&end);
-            // At the end, this only drains the heartbeats.
-            let timeout = if is_at_end { Duration::ZERO } else { EVENT_TIMEOUT };
+            let is_between = self.log.is_resumable();
+            let is_at_end =
+                is_between && self.end.as_ref().is_none_or(|end| self.log.position.has_reached(end));
             if bytes >= MAX_BATCH_BYTES
                 || is_between && (was_partial || started_at.elapsed() >= MAX_READ_TIME)
             {
-                break match (is_at_end, is_between) {
-                    (true, _) => Progress::CaughtUp,
-                    (false, true) => Progress::Behind,
-                    (false, false) => Progress::Partial,
+                break match is_between {
+                    true if is_at_end && self.end.is_some() => Progress::CaughtUp,
+                    true => Progress::Behind,
+                    false => Progress::Partial,
                 };
             }
-            let event =
-                match self.connection.wait(async { tokio::time::timeout(timeout, stream.next()).await })? {
-                    Ok(Some(event)) => event?,
-                    Err(_) if is_at_end => break Progress::CaughtUp,
-                    _ => {
-                        return Err(
-                            Error::unavailable("the server has stopped sending its log").with_code("network")
-                        );
-                    }
-                };
-            bytes += event.data().len();
-            self.handle_event(&event, tables)?;
+            // At the end, this only takes what has arrived.
+            let timeout = if is_at_end { Duration::ZERO } else { EVENT_TIMEOUT };
+            match self.log.next(timeout, &mut |log, entry| self.router.route(entry, tables, log))? {
+                Some(size) => (bytes, self.received_at) = (bytes + size, Instant::now()),
+                None if is_at_end && self.received_at.elapsed() < EVENT_TIMEOUT => break Progress::CaughtUp,
+                None => {
+                    return Err(
+                        Error::unavailable("the server has stopped sending its log").with_code("network")
+                    );
+                }
+            }
         };
-        (self.stream, self.end) = (Some(stream), Some(end).filter(|_| progress != Progress::CaughtUp));
-        self.is_seeking &= progress != Progress::CaughtUp;
+        self.end.take_if(|_| progress == Progress::CaughtUp);
         self.forget_snapshots(tables);
         Ok(progress)
     }
 
     fn position(&self) -> LogPosition {
-        LogPosition {
-            at: Some(self.position.to_text()),
-            file: self.file_identity.clone(),
-            server: (!self.is_seeking).then(|| self.server_info.identity.clone()),
-            transactions: self.gtids.as_ref().map(GtidSet::to_string),
-            ..LogPosition::default()
-        }
+        self.log.log_position()
     }
 }

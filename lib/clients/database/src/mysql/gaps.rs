@@ -79,6 +79,24 @@ pub(super) fn label_gap(connection: &mut Connection, columns: &[&Column]) -> Res
     }))
 }
 
+/// Finds a column that each change has in a form which cannot be decoded.
+pub(super) fn encoding_gap(connection: &mut Connection, columns: &[Column]) -> Result<Option<Gap>> {
+    if let Some(column) =
+        columns.iter().find(|column| column.sql_type.to_lowercase().ends_with(" compressed*/"))
+    {
+        let message = format!("the log has the column {} in compressed form", column.name);
+        return Ok(Some(Gap::fatal(message, "store the column without COMPRESSED")));
+    }
+    let Some(column) = columns.iter().find(|column| column.sql_type == "json") else { return Ok(None) };
+    let setting = connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'binlog_row_value_options'")?;
+    Ok(setting.iter().flatten().flatten().any(|value| value == "PARTIAL_JSON").then(|| {
+        Gap::fatal(
+            format!("the log has only parts of {}", column.name),
+            "SET GLOBAL binlog_row_value_options = ''",
+        )
+    }))
+}
+
 /// Finds gaps caused by `binlog-do-db` and `binlog-ignore-db`.
 fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Gap>> {
     let row = binlog_status(connection)?;

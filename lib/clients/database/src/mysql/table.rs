@@ -23,6 +23,8 @@ const READ_AHEAD_CHUNKS: usize = 8;
 
 pub(crate) struct Reader {
     connection: Connection,
+    /// A second connection, which notices a migration that waits.
+    watcher: Option<Connection>,
     options: ReadOptions,
     columns: Vec<String>,
     source_columns: SourceColumns,
@@ -168,6 +170,7 @@ impl Reader {
             build_query(&options, Selection::From(start_bound.as_ref()), &table, &selected_columns, &order);
         Ok(Self {
             connection,
+            watcher: None,
             options,
             columns,
             source_columns,
@@ -300,6 +303,10 @@ impl RowSource for Reader {
         !self.sort_columns.is_empty()
     }
 
+    fn first_sort_column(&self) -> Option<&String> {
+        self.sort_columns.first().map(|sort_column| &sort_column.column.name)
+    }
+
     fn overlap(&self) -> Option<&Overlap> {
         self.options.overlap.as_ref()
     }
@@ -315,6 +322,17 @@ impl RowSource for Reader {
             }
         }
         Ok(None)
+    }
+
+    /// Listing the locks needs the privilege PROCESS. But a query of the table waits behind a waiting migration.
+    fn is_blocking(&mut self) -> Result<bool> {
+        let mut watcher = self.watcher.take().map_or_else(|| Connection::open_like(&self.connection), Ok)?;
+        // `MySQL` raises this to one second.
+        watcher.execute("SET SESSION lock_wait_timeout = 0")?;
+        match self.watcher.insert(watcher).execute(&format!("SELECT 1 FROM {} LIMIT 0", self.table)) {
+            Err(error) if error.kind == FaultKind::Unavailable && error.code.is_none() => Ok(true),
+            result => result.map(|()| false),
+        }
     }
 
     fn next_batch(&mut self, batch: &mut Batch) -> Result<bool> {
@@ -440,10 +458,11 @@ fn build_query(
     }
     let select_expressions: Vec<_> = selected.iter().map(select_expression).collect();
     let mut sql = format!("SELECT {} FROM {table}", select_expressions.join(","));
+    conditions.extend(options.range_conditions(quote_identifier, quote_literal));
     if !conditions.is_empty() {
         sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
-    sql + &selection.order_by(&sort_column_names)
+    sql + &selection.order_by(&sort_column_names) + &options.limit_clause()
 }
 
 /// Returns whether `text` is a plain decimal number, and so safe to put into SQL unquoted.

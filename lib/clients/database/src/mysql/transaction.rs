@@ -1,90 +1,62 @@
-//! Tracks the binlog transaction being read, so that rolled-back changes can be removed from the batch.
+//! Removes the changes of a transaction from a batch, if the binlog shows that they were rolled back.
 
-use super::compression;
-use super::gtid::Gtid;
 use super::position::BinlogPosition;
 use crate::{Batch, Error, Result};
 
+/// The points to which the current transaction can be rolled back.
 #[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(super) struct Transaction {
-    /// The GTID, as records show it.
-    pub(super) gtid: Option<String>,
-    /// The GTID, until the transaction is complete and counts as read.
-    pub(super) unread_gtid: Option<Gtid>,
-    pub(super) change_count: u64,
-    pub(super) open: bool,
-    /// Whether the transaction started with BEGIN. Otherwise it ends with its single statement, as DDL does.
-    pub(super) is_explicit: bool,
-    /// Whether the transaction only announces or withdraws an ALTER.
-    pub(super) is_uncommitted_alter: bool,
-    /// Whether the table may have another key after this transaction.
-    pub(super) may_change_key: bool,
+pub(super) struct Savepoints {
     /// The position before the transaction's first event.
     pub(super) start_position: BinlogPosition,
-    pub(super) payload: compression::PayloadTracker,
-    /// The batch state at the start of the transaction.
-    pub(super) start: RollbackPoint,
-    pub(super) savepoints: Vec<(String, RollbackPoint)>,
+    start: RollbackPoint,
+    named: Vec<(String, RollbackPoint)>,
 }
 
 /// A batch state that a rollback can return to.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct RollbackPoint {
+struct RollbackPoint {
     line_bytes: usize,
     rows: u64,
-    pub(super) change_count: u64,
     /// Whether changes after this point were already emitted in an earlier batch.
     has_emitted_changes: bool,
 }
 
 impl RollbackPoint {
-    pub(super) fn at_end_of(batch: &Batch, change_count: u64) -> Self {
-        Self { line_bytes: batch.lines.len(), rows: batch.rows, change_count, has_emitted_changes: false }
-    }
-
-    /// Removes the changes after this point from `batch`. Fails if some were already emitted.
-    pub(super) fn roll_back(self, batch: &mut Batch) -> Result<()> {
-        if self.has_emitted_changes {
-            return Err(Error::invalid("a large transaction was rolled back after part of it was sent")
-                .with_hint("--resnapshot reads all rows again"));
-        }
-        batch.lines.truncate(self.line_bytes);
-        batch.rows = self.rows;
-        Ok(())
+    fn at_end_of(batch: &Batch) -> Self {
+        Self { line_bytes: batch.lines.len(), rows: batch.rows, has_emitted_changes: false }
     }
 }
 
-impl Transaction {
-    /// Resets the rollback points when a batch ends inside the transaction.
-    pub(super) fn split_batch(&mut self) {
-        let points = self.savepoints.iter_mut().map(|(_, point)| point);
-        for point in points.chain([&mut self.start]) {
-            *point = RollbackPoint {
-                has_emitted_changes: point.has_emitted_changes || self.change_count > point.change_count,
-                change_count: point.change_count,
-                ..RollbackPoint::default()
-            };
-        }
+impl Savepoints {
+    pub(super) fn begin(start_position: BinlogPosition, batch: &Batch) -> Self {
+        Self { start_position, start: RollbackPoint::at_end_of(batch), named: Vec::new() }
     }
 
-    /// Returns whether more events of this transaction may follow.
-    pub(super) fn is_open(&self) -> bool {
-        self.open || !self.payload.is_finished()
+    pub(super) fn add(&mut self, name: String, batch: &Batch) {
+        self.named.retain(|(existing, _)| *existing != name);
+        self.named.push((name, RollbackPoint::at_end_of(batch)));
     }
 
-    /// Handles an XA prepare event. The binlog has an XA transaction's rows at prepare time but its outcome
-    /// only later, so a transaction that changed the table is an error unless it commits in one phase.
-    pub(super) fn handle_xa_prepare(&mut self, event: &[u8]) -> Result<()> {
-        let in_one_phase = event.first() == Some(&1);
-        if self.change_count > 0 && !in_one_phase {
-            return Err(Error::invalid("an XA transaction changed the table, and is not committed yet")
-                .with_hint(
-                    "--resnapshot reads all rows again; where this is common, use --mode incremental",
-                ));
+    /// Removes the changes after a savepoint, or all of the transaction. Fails if some were already emitted.
+    pub(super) fn roll_back(&self, name: Option<&str>, batch: &mut Batch) -> Result<()> {
+        // The binlog omits a savepoint that precedes the first change.
+        let savepoint = self.named.iter().find(|(savepoint, _)| Some(savepoint.as_str()) == name);
+        let point = savepoint.map_or(self.start, |(_, point)| *point);
+        if point.has_emitted_changes {
+            return Err(Error::invalid("a large transaction was rolled back after part of it was sent")
+                .with_hint("--resnapshot reads all rows again"));
         }
-        self.open = false;
+        batch.lines.truncate(point.line_bytes);
+        batch.rows = point.rows;
         Ok(())
+    }
+
+    /// Notes that a batch has ended inside the transaction.
+    pub(super) fn split(&mut self, batch: &Batch) {
+        for point in self.named.iter_mut().map(|(_, point)| point).chain([&mut self.start]) {
+            let has_emitted_changes = point.has_emitted_changes || batch.rows > point.rows;
+            *point = RollbackPoint { has_emitted_changes, ..RollbackPoint::default() };
+        }
     }
 }
 
@@ -93,11 +65,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn xa_prepare_ends_the_transaction_unless_its_changes_may_be_rolled_back() {
-        for (changes, in_one_phase, passes) in [(0, 0, true), (1, 1, true), (1, 0, false)] {
-            let mut transaction = Transaction { change_count: changes, open: true, ..Transaction::default() };
-            assert_eq!(transaction.handle_xa_prepare(&[in_one_phase, 1, 0, 0, 0]).is_ok(), passes);
-            assert_eq!(transaction.is_open(), !passes);
-        }
+    fn only_changes_that_were_not_emitted_can_be_rolled_back() {
+        let with_rows =
+            |rows: u8| Batch { lines: vec![b'\n'; rows.into()], rows: rows.into(), ..Batch::default() };
+        let mut savepoints = Savepoints::begin(BinlogPosition::default(), &with_rows(1));
+        savepoints.add("last".into(), &with_rows(3));
+        savepoints.split(&with_rows(3));
+        let mut next = with_rows(2);
+        savepoints.roll_back(Some("last"), &mut next).unwrap();
+        assert_eq!((next.rows, next.lines.len()), (0, 0));
+        assert!(savepoints.roll_back(None, &mut next).is_err());
     }
 }

@@ -414,7 +414,7 @@ fn with_fraction(text: String, micros: u32, digits: usize) -> String {
 }
 
 /// Decodes a byte of `MySQL`'s latin1, which is really Windows-1252.
-fn decode_latin1(byte: u8) -> char {
+pub(super) fn decode_latin1(byte: u8) -> char {
     const WINDOWS_1252_CHARS: [char; 32] = [
         '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
         '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',

@@ -102,7 +102,7 @@ impl Session {
             Url::Postgres(server) => {
                 Ok(Self(Connection::open(server, password, TargetSession::ReadWrite, wait_policy)?))
             }
-            Url::Sqlite(_) | Url::Mysql(_) => Err(Error::invalid("rows can only be loaded into PostgreSQL")),
+            _ => Err(Error::invalid("rows can only be loaded into PostgreSQL")),
         }
     }
 

@@ -58,7 +58,6 @@ impl Relations {
     }
 
     /// Applies a relation message. Returns whether the relation differs from the last one with its OID.
-    /// `connection` is busy with the log, so catalog queries open another.
     pub(super) fn apply(&mut self, relation: Relation, connection: &Connection) -> Result<bool> {
         if self.writers.get(&relation.oid).is_some_and(|writer| writer.relation == relation) {
             return Ok(false);
@@ -105,20 +104,16 @@ impl Relations {
     /// Returns each column as `NAME TYPE`. The log has the OIDs of types, so the server is queried for the name of
     /// one that differs from the catalog's.
     fn signatures(&mut self, columns: &[&RelationColumn], connection: &Connection) -> Result<Vec<String>> {
-        let (mut side_connection, mut signatures) = (None, Vec::new());
+        let mut signatures = Vec::new();
         for logged in columns {
             let is_same =
                 |c: &&Column| c.name == logged.name && c.oid == logged.oid && c.modifier == logged.modifier;
             let sql_type = if let Some(column) = self.catalog_columns.iter().find(is_same) {
                 column.sql_type.clone()
             } else {
-                let side_connection = match &side_connection {
-                    Some(open) => open,
-                    None => side_connection.insert(connection.open_another()?),
-                };
-                self.types.extend(side_connection.load_types()?);
-                let rows = side_connection
-                    .query_rows("SELECT format_type($1, $2)", &[&logged.oid, &logged.modifier])?;
+                self.types.extend(connection.load_types()?);
+                let rows =
+                    connection.query_rows("SELECT format_type($1, $2)", &[&logged.oid, &logged.modifier])?;
                 rows.first().map(|row| row.get(0)).unwrap_or_default()
             };
             signatures.push(format!("{} {sql_type}", logged.name));

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 
 use super::connection::{Connection, local_settings, quote_identifier};
 use super::pgoutput::format_lsn;
+use super::slot::SlotNames;
 use super::tls::ConnectorFactory;
-use crate::changes::CdcOptions;
 use crate::url::{ChannelBinding, Server, TlsFiles};
 use crate::{Error, Result, hosts};
 
@@ -99,6 +99,25 @@ fn take_message(buffer: &mut BytesMut) -> Result<Option<(u8, Bytes)>> {
         }
         _ => Error::invalid(message),
     })
+}
+
+/// Parses the body of a `CopyData` message.
+fn parse_event(body: &Bytes) -> Result<Event> {
+    match (body.first(), body.get(1..).and_then(<[u8]>::first_chunk)) {
+        // The start and the end of the WAL, and the time, precede the message.
+        (Some(b'w'), _) if body.len() > 25 => Ok(Event::Message(body.slice(25..))),
+        (Some(b'k'), Some(lsn)) => Ok(Event::Keepalive(u64::from_be_bytes(*lsn))),
+        _ => Err(unexpected_message()),
+    }
+}
+
+/// Counts the messages of `pgoutput` in the bytes of a stream, up to the first invalid one. For the fuzz target.
+pub fn count_stream_messages(bytes: &[u8]) -> usize {
+    let mut buffer = BytesMut::from(bytes);
+    let events = std::iter::from_fn(|| parse_event(&take_message(&mut buffer).ok()??.1).ok());
+    events
+        .filter(|event| matches!(event, Event::Message(bytes) if super::pgoutput::parse(bytes).is_ok()))
+        .count()
 }
 
 /// A connection before its stream starts.
@@ -275,16 +294,16 @@ impl Replication {
     /// Starts the stream after `lsn`, on the server of `catalog`. Values come in this `encoding`.
     pub(super) fn start(
         catalog: &Connection,
-        cdc: &CdcOptions,
+        names: &SlotNames,
         lsn: u64,
         encoding: &'static str,
     ) -> Result<Self> {
         let server = catalog.server().clone();
         let command = format!(
             "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names '{}')",
-            quote_identifier(&cdc.slot),
+            quote_identifier(&names.slot),
             format_lsn(lsn),
-            quote_identifier(&cdc.publication).replace('\'', "''")
+            quote_identifier(&names.publication).replace('\'', "''")
         );
         let runtime = Builder::new_current_thread().enable_all().build().map_err(network_error)?;
         let mut session = hosts::negotiate_tls(&server, &server.hosts[0], |files| {
@@ -311,14 +330,7 @@ impl Replication {
     pub(super) fn next(&mut self, catalog: &Connection, max_wait: Duration) -> Result<Option<Event>> {
         loop {
             match take_message(&mut self.buffer)? {
-                Some((b'd', body)) => {
-                    return match (body.first(), body.get(1..).and_then(<[u8]>::first_chunk)) {
-                        // The start and the end of the WAL, and the time, precede the message.
-                        (Some(b'w'), _) if body.len() > 25 => Ok(Some(Event::Message(body.slice(25..)))),
-                        (Some(b'k'), Some(lsn)) => Ok(Some(Event::Keepalive(u64::from_be_bytes(*lsn)))),
-                        _ => Err(unexpected_message()),
-                    };
-                }
+                Some((b'd', body)) => return parse_event(&body).map(Some),
                 Some((b'c' | b'C', _)) => {
                     return Err(Error::unavailable("the server is shutting down").with_code("network"));
                 }
@@ -335,13 +347,12 @@ impl Replication {
         }
     }
 
-    /// Lets the server discard the log up to this LSN. It answers with a keepalive.
+    /// Lets the server discard the log up to this LSN, with the next status update.
     pub(super) fn confirm(&self, lsn: u64) {
-        if self.feedback.confirmed_lsn.swap(lsn, Ordering::Relaxed) != lsn {
-            self.request_keepalive();
-        }
+        self.feedback.confirmed_lsn.store(lsn, Ordering::Relaxed);
     }
 
+    /// Sends a status update at once. The server answers with a keepalive.
     pub(super) fn request_keepalive(&self) {
         self.feedback.is_due.notify_one();
     }

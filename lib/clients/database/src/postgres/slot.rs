@@ -2,7 +2,6 @@
 
 use super::connection::{Connection, READ_COMMITTED, quote_identifier, quote_literal};
 use super::{pgoutput, timeline};
-use crate::changes::CdcOptions;
 use crate::{Error, Result};
 
 /// The first `server_version_num` whose standbys can keep a copy of a slot.
@@ -12,6 +11,12 @@ const TAKEOVER_ATTEMPTS: u32 = 50;
 const TAKEOVER_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 
 pub(super) const RESTART_HINT: &str = "--resnapshot creates the slot anew and reads all rows again";
+
+/// The slot, and the publication through which it is read.
+pub(super) struct SlotNames {
+    pub(super) slot: String,
+    pub(super) publication: String,
+}
 
 /// A row of `pg_replication_slots`.
 #[derive(Debug)]
@@ -141,13 +146,13 @@ pub(super) fn begin_peek(connection: &Connection) -> Result<()> {
 }
 
 /// Builds the query for the slot's pending messages, up to an LSN or about a number of them.
-pub(super) fn peek_query(cdc: &CdcOptions, end_lsn: Option<u64>, max_messages: Option<u32>) -> String {
+pub(super) fn peek_query(names: &SlotNames, end_lsn: Option<u64>, max_messages: Option<u32>) -> String {
     format!(
         "SELECT data FROM pg_logical_slot_peek_binary_changes({}, {}, {}, 'proto_version', '1', 'publication_names', {})",
-        quote_literal(&cdc.slot),
+        quote_literal(&names.slot),
         end_lsn.map_or("NULL".to_owned(), |lsn| quote_literal(&pgoutput::format_lsn(lsn))),
         max_messages.map_or("NULL".to_owned(), |count| count.to_string()),
-        quote_literal(&quote_identifier(&cdc.publication)),
+        quote_literal(&quote_identifier(&names.publication)),
     )
 }
 
@@ -169,6 +174,11 @@ fn wal_lost(slot: &str, reason: &str) -> Error {
     Error::invalid(format!("{reason} ({slot}): changes since are lost"))
         .with_code("wal_lost")
         .with_hint(format!("{RESTART_HINT}; a larger max_slot_wal_keep_size keeps more"))
+}
+
+/// Adds the slot's name and the remedy to an error of the stream that means lost WAL.
+pub(super) fn explain_loss(error: Error, slot: &str) -> Error {
+    if error.code == Some("wal_lost") { wal_lost(slot, &error.message) } else { error }
 }
 
 /// Converts an error from reading or advancing a slot, recognizing lost WAL.

@@ -191,11 +191,6 @@ impl Reader {
         })
     }
 
-    /// Returns the connection. Call this only after all rows have been read.
-    pub(crate) fn into_connection(self) -> Connection {
-        self.connection
-    }
-
     /// Appends one row of COPY text to `batch` as a JSON line, unless it was already emitted.
     fn write_row(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
         self.field_ranges.clear();
@@ -302,6 +297,10 @@ impl RowSource for Reader {
         !self.sort_columns.is_empty()
     }
 
+    fn first_sort_column(&self) -> Option<&String> {
+        self.sort_columns.first().map(|sort_column| &sort_column.column.name)
+    }
+
     fn overlap(&self) -> Option<&Overlap> {
         self.options.overlap.as_ref()
     }
@@ -400,10 +399,11 @@ fn build_query(
         conditions.push(format!("({column_list}) {operator} ({position_literals})"));
     }
     let mut sql = format!("SELECT {} FROM {table}", quote_list(&mut selected.iter()));
+    conditions.extend(options.range_conditions(quote_identifier, quote_literal));
     if !conditions.is_empty() {
         sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
-    Ok(sql + &selection.order_by(&sort_columns))
+    Ok(sql + &selection.order_by(&sort_columns) + &options.limit_clause())
 }
 
 /// Returns a warning if row-level security is active, because its policies omit rows silently.

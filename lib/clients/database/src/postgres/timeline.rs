@@ -11,8 +11,7 @@ use streaming_records::LogPosition;
 
 use super::connection::Connection;
 use super::pgoutput::{self, Message};
-use super::slot::{self, RESTART_HINT, map_slot_error};
-use crate::changes::CdcOptions;
+use super::slot::{self, SlotNames, map_slot_error};
 use crate::{Error, Result};
 
 /// Queries the server's timeline; `None` if the server does not reveal it.
@@ -41,29 +40,20 @@ pub(super) fn transaction_id(commit_lsn: u64, commit_time_us: i64) -> String {
 /// Returns the LSN from which to continue on a server that may have another history, and whose slot is at `confirmed_lsn`.
 pub(super) fn resume_lsn(
     connection: &Connection,
-    cdc: &CdcOptions,
+    names: &SlotNames,
     position: &LogPosition,
     confirmed_lsn: u64,
 ) -> Result<u64> {
-    let lost = |reason: &str| {
-        Error::invalid(format!("after a failover or a restore, {reason}"))
-            .with_code("wal_lost")
-            .with_hint(RESTART_HINT)
-    };
-    let snapshot_lsn = position.saw_until.as_deref().and_then(pgoutput::parse_lsn);
-    if snapshot_lsn.is_some_and(|lsn| lsn > confirmed_lsn) {
-        return Err(lost("the new primary may lack rows of the first snapshot"));
-    }
     let last = position.transactions.as_deref();
     let last_lsn = last.and_then(|id| pgoutput::parse_lsn(id.split_once('@')?.0));
     // A copy of a slot never passes the WAL that its standby has received.
     let Some(last_lsn) = last_lsn.filter(|lsn| *lsn >= confirmed_lsn) else { return Ok(confirmed_lsn) };
     slot::begin_peek(connection)?;
-    let stream = connection.stream_and_commit(&slot::peek_query(cdc, Some(last_lsn + 1), None))?;
-    let mut stream = Box::pin(stream.map_err(|error| map_slot_error(error, &cdc.slot))?);
+    let stream = connection.stream_and_commit(&slot::peek_query(names, Some(last_lsn + 1), None))?;
+    let mut stream = Box::pin(stream.map_err(|error| map_slot_error(error, &names.slot))?);
     let (mut is_last, mut end) = (false, None);
     while let Some(row) = connection.wait(stream.next())? {
-        match pgoutput::parse(row.map_err(|error| map_slot_error(error, &cdc.slot))?.get(0))? {
+        match pgoutput::parse(row.map_err(|error| map_slot_error(error, &names.slot))?.get(0))? {
             Message::Begin { commit_lsn, commit_time_us, .. } => {
                 is_last = last == Some(&*transaction_id(commit_lsn, commit_time_us));
             }
@@ -71,5 +61,10 @@ pub(super) fn resume_lsn(
             _ => {}
         }
     }
-    end.ok_or_else(|| lost("the new primary lacks changes that were already delivered"))
+    connection.await_commit()?;
+    end.ok_or_else(|| {
+        super::log::lost(
+            "after a failover or a restore, the new primary lacks changes that were already delivered",
+        )
+    })
 }

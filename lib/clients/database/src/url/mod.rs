@@ -3,6 +3,7 @@
 //! A parameter is honoured, named in a warning, or refused. Errors never repeat the URL, because it may
 //! contain a password.
 
+mod analytical;
 mod libpq_files;
 mod mysql;
 mod postgres;
@@ -30,6 +31,10 @@ pub enum Url {
     Postgres(Server),
     /// `mysql://USER@HOST:PORT/DATABASE`.
     Mysql(Server),
+    /// `clickhouse://USER@HOST:PORT/DATABASE`, the HTTP interface.
+    ClickHouse(Server),
+    /// `redshift://USER@HOST:PORT/DATABASE`, the cluster's or workgroup's endpoint.
+    Redshift(Server),
 }
 
 /// The sources from which libpq completes a PostgreSQL URL. The default has none.
@@ -77,20 +82,44 @@ impl Url {
                 postgres::parse(syntax::split_url(rest, is_jdbc)?, is_jdbc, environment)
             }
             "mysql" | "mysql2" | "mariadb" => mysql::parse(rest, is_jdbc, system == "mariadb"),
+            "clickhouse" => analytical::parse_clickhouse(syntax::split_url(rest, is_jdbc)?),
+            "redshift" => analytical::parse_redshift(syntax::split_url(rest, is_jdbc)?, is_jdbc),
             _ if !is_jdbc && postgres::starts_with_keyword(text) => {
                 postgres::parse(syntax::split_keywords(text)?, false, environment)
             }
             _ => {
-                Err("a database is sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE"
+                Err("a database is sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE; clickhouse:// and redshift:// likewise"
                     .into())
             }
         }
     }
 
+    /// Returns the settings of the server, unless the database is a file.
+    pub fn server(&self) -> Option<&Server> {
+        match self {
+            Self::Sqlite(_) => None,
+            Self::Postgres(server)
+            | Self::Mysql(server)
+            | Self::ClickHouse(server)
+            | Self::Redshift(server) => Some(server),
+        }
+    }
+
+    /// Returns the name of the database system.
+    pub fn system(&self) -> &'static str {
+        match self {
+            Self::Sqlite(_) => "SQLite",
+            Self::Postgres(_) => "PostgreSQL",
+            Self::Mysql(_) => "MySQL",
+            Self::ClickHouse(_) => "ClickHouse",
+            Self::Redshift(_) => "Redshift",
+        }
+    }
+
     /// Returns whether both URLs name the same database for the same user, on at least one common host.
     pub fn is_same_database(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Postgres(a), Self::Postgres(b)) | (Self::Mysql(a), Self::Mysql(b)) => {
+        match self.server().zip(other.server()) {
+            Some((a, b)) if self.system() == other.system() => {
                 let is_common = |host: &Host| b.hosts.iter().any(|other| host.is_same(other));
                 (&a.user, &a.database, a.schemas()) == (&b.user, &b.database, b.schemas())
                     && a.hosts.iter().any(is_common)
@@ -116,6 +145,8 @@ impl fmt::Display for Url {
             Self::Sqlite(path) => return write!(f, "sqlite:{}", path.display()),
             Self::Postgres(server) => ("postgres", server),
             Self::Mysql(server) => ("mysql", server),
+            Self::ClickHouse(server) => ("clickhouse", server),
+            Self::Redshift(server) => ("redshift", server),
         };
         let Server { user, hosts, database, .. } = server;
         let separator = match &hosts[..] {

@@ -1,26 +1,74 @@
 //! Reads the current rows of a table as JSON.
 
+use iceberg_spec::{Field, Literal};
+
 use super::data_reader::DataReader;
 use super::primitive::write_json;
 use super::{Result, Table, column_type, corrupt};
 use crate::ColumnType;
 use crate::cell::Cell;
 
+/// The rows whose value in a column of integers or UUIDs is greater than one bound, and at most another.
+#[derive(Clone, Debug)]
+pub struct RowRange<'a> {
+    /// The name of the column.
+    pub column: &'a str,
+    /// The two bounds, as text.
+    pub bounds: [Option<String>; 2],
+}
+
+fn to_literal(text: &str) -> Option<Literal> {
+    text.parse()
+        .ok()
+        .map(Literal::Long)
+        .or_else(|| Some(Literal::Bytes(uuid::Uuid::try_parse(text).ok()?.as_bytes().to_vec())))
+}
+
 impl Table {
-    /// Passes each row to `on_row`, as a JSON object.
+    /// Passes each row, or each one of a range, to `on_row`, as a JSON object.
     ///
     /// # Errors
     /// Fails if a file cannot be read.
-    pub fn for_each_row(&self, mut on_row: impl FnMut(&[u8])) -> Result<()> {
+    pub fn for_each_row(&self, range: Option<&RowRange>, mut on_row: impl FnMut(&[u8])) -> Result<()> {
         let (fields, mut row) = (self.readable_schema()?.fields, Vec::new());
+        let index = range.and_then(|range| fields.iter().position(|field| field.name == range.column));
+        let [after, until] = range
+            .map(|range| range.bounds.each_ref().map(|text| to_literal(text.as_ref()?)))
+            .unwrap_or_default();
+        let is_outside = |lower: &Literal, upper: &Literal| {
+            after.as_ref().is_some_and(|after| upper <= after)
+                || until.as_ref().is_some_and(|until| lower > until)
+        };
         for scan in self.scan()? {
+            let bounds_of = |field: &Field| {
+                let [lower, upper] = [&scan.file.lower_bounds, &scan.file.upper_bounds]
+                    .map(|bounds| Literal::from_bytes(bounds.get(&field.id)?, &field.field_type));
+                lower.zip(upper)
+            };
+            if index
+                .and_then(|index| bounds_of(&fields[index]))
+                .is_some_and(|(lower, upper)| is_outside(&lower, &upper))
+            {
+                continue;
+            }
             let reader = DataReader::open(self.io(), &scan.file)?;
             let columns = fields
                 .iter()
                 .map(|field| reader.column(field, self.metadata()))
                 .collect::<Result<Vec<_>>>()?;
+            let excluded = index
+                .and_then(|index| columns[index])
+                .map(|column| reader.excluded_groups(column, is_outside))
+                .unwrap_or_default();
             let write_row = |position, cells: &mut [Cell<'static>]| {
-                if scan.deleted_rows.binary_search(&position).is_ok() {
+                let value = index.and_then(|index| match &cells[index] {
+                    Cell::Int(number) => Some(Literal::Long(*number)),
+                    Cell::Text(text) => to_literal(text),
+                    _ => None,
+                });
+                if value.is_some_and(|value| is_outside(&value, &value))
+                    || scan.deleted_rows.binary_search(&position).is_ok()
+                {
                     return Ok(());
                 }
                 row.clear();
@@ -40,7 +88,7 @@ impl Table {
                 on_row(&row);
                 Ok(())
             };
-            reader.for_each_row(&columns, |_| true, write_row)?;
+            reader.for_each_row(&columns, |rows| !excluded.contains(&rows.start), write_row)?;
         }
         Ok(())
     }

@@ -47,6 +47,7 @@ pub use compact::Compaction;
 pub use evolution::TableDefinition;
 pub use expire::Expiration;
 pub use file_io::{FileIo, S3Grant};
+pub use json_rows::RowRange;
 pub use layout::column_type;
 pub use table::{ScanFile, Table};
 pub use writer::{ChangeState, Committed, KeyWrite, StoredKey, TableWriter};

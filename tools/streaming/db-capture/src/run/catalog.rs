@@ -66,6 +66,10 @@ impl Run<'_> {
                 .stale
                 .take()
                 .or(lost.or(has_changed.then_some("the document has changed")).map(str::to_owned));
+            let partial = state
+                .partial
+                .take()
+                .filter(|partial| partial.settings == table.settings && is_selected && lost.is_none());
             let resumable = state.bookmark.clone().zip(self.state.positions.get(&state.topic));
             if let Some((bookmark, position)) = resumable.filter(|_| state.stale.is_none()) {
                 table.publisher = Some(Publisher::new(
@@ -78,7 +82,8 @@ impl Run<'_> {
                     Followed { selection: rules.columns.clone(), bookmark, ..Followed::default() },
                 );
             }
-            self.tables.insert(name, table);
+            self.tables.insert(name.clone(), table);
+            partial.map_or(Ok(()), |partial| self.restore_snapshot(&name, partial))?;
         }
         self.restore_topics()
     }
@@ -118,10 +123,12 @@ impl Run<'_> {
                 .into());
         }
         self.publish_changes()?;
+        let is_new = !self.tables.is_empty();
         for (name, decision) in self.selection.tables.clone() {
             let Some(table) = self.tables.get(&name) else {
                 if !matches!(decision, Decision::LeaveOut(_)) {
-                    let state = TableState { stale: Some("it is new".to_owned()), ..TableState::default() };
+                    let state =
+                        TableState { stale: Some("it is new".to_owned()), is_new, ..TableState::default() };
                     self.tables.insert(name.clone(), self.new_table(&name, state)?);
                 }
                 continue;

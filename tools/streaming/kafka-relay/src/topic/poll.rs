@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use kafka::{Event, Message};
 use schema_registry_options::Decoded;
+use topic_messages::{InvalidMessage, ProducerRecord};
 
 use super::{Relay, partition};
-use crate::format::{self, InvalidMessage, LineFormat, ProducerRecord};
+use crate::format::{self, LineFormat};
 use crate::output::Output;
 use crate::progress::Result;
 use crate::rejects::Rejection;

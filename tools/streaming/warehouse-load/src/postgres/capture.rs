@@ -9,7 +9,9 @@ mod views;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use capture_stream::{Change, Copies, CopyState, FollowOptions, Rejected, Stream, copy_name};
+use capture_stream::{
+    Change, Copies, CopyState, FollowOptions, Rejected, Stream, copy_name, warehouse_column,
+};
 use cli::{Answer, Context, Error};
 use database::WaitPolicy;
 use database::load::{Column, Session, quote_identifier, quote_literal};
@@ -60,8 +62,12 @@ struct Snapshot {
     staging_oid: String,
 }
 
+fn quote_column(name: &str) -> String {
+    quote_identifier(&warehouse_column(name))
+}
+
 fn name_list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
-    names.into_iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
+    names.into_iter().map(|name| quote_column(name)).collect::<Vec<_>>().join(", ")
 }
 
 fn regclass(quoted_name: &str) -> String {
@@ -180,13 +186,13 @@ impl Tables {
             .columns;
         let (mut actions, mut retyped) = (Vec::new(), Vec::new());
         for column in wanted {
-            let (name, sql_type) = (quote_identifier(&column.name), &column.sql_type);
-            match existing.iter().find(|other| other.name == column.name) {
+            let (name, sql_type) = (quote_column(&column.name), &column.sql_type);
+            match existing.iter().find(|other| other.name == warehouse_column(&column.name)) {
                 None => actions.push(format!("ADD COLUMN {name} {sql_type}")),
                 Some(other) if other.value_type == column.value_type && !other.is_array => {}
-                Some(_) => {
+                Some(other) => {
                     actions.push(format!("ALTER COLUMN {name} TYPE {sql_type} USING NULL"));
-                    retyped.push(column.name.as_str());
+                    retyped.push(other.name.as_str());
                 }
             }
         }
@@ -203,7 +209,8 @@ impl Tables {
         let rows = self.session.query(&sql).context(CONTEXT)?;
         let [constraint, old_key]: [Vec<_>; 2] =
             [0, 1].map(|index| rows.iter().filter_map(|row| row[index].clone()).collect());
-        if database::is_same_key(&old_key, key) {
+        if database::is_same_key(&old_key, &key.iter().map(|name| warehouse_column(name)).collect::<Vec<_>>())
+        {
             return Ok(Vec::new());
         }
         let dropped = constraint.first().map(|name| format!("DROP CONSTRAINT {}", quote_identifier(name)));
@@ -256,7 +263,7 @@ impl Copies for Tables {
     }
 
     fn begin_snapshot(&mut self, topic: &str, columns: &SourceColumns) -> cli::Result<()> {
-        let definition = |column: &Column| format!("{} {}", quote_identifier(&column.name), column.sql_type);
+        let definition = |column: &Column| format!("{} {}", quote_column(&column.name), column.sql_type);
         let (staging, definitions) = (
             self.staging(topic),
             source_columns(columns).iter().map(definition).collect::<Vec<_>>().join(", "),

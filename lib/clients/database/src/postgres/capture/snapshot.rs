@@ -3,17 +3,16 @@
 use std::time::{Duration, Instant};
 
 use fault::FaultKind;
-use streaming_records::{Bookmark, LogPosition};
+use streaming_records::Bookmark;
 
-use super::{SlotLog, fingerprint};
+use super::SlotLog;
 use crate::capture::{TableSnapshot, no_key_warning};
-use crate::postgres::changes::unexpected_response;
-use crate::postgres::connection::{SNAPSHOT, quote_identifier, quote_literal};
+use crate::postgres::connection::{quote_identifier, quote_literal};
 use crate::postgres::pgoutput::format_lsn;
 use crate::postgres::replica_identity::ReplicaIdentity;
 use crate::postgres::table::{self, Table};
-use crate::postgres::{publication, timeline};
-use crate::{Error, ReadOptions, Reader, Result, Warning};
+use crate::postgres::{fingerprint, publication};
+use crate::{CdcOptions, Error, ReadOptions, Reader, Result, Warning};
 
 /// The limits of the wait for a table's open transactions. It holds up the other tables, so it starts short.
 pub(super) const MIN_WRITER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,19 +23,14 @@ impl SlotLog {
         &mut self,
         mut options: ReadOptions,
     ) -> Result<std::result::Result<(TableSnapshot, Bookmark), Warning>> {
-        let table = table::find_table(&self.catalog, &options.table)?;
+        let table = table::find_table(&self.log.catalog, &options.table)?;
         // PostgreSQL refuses the application's updates of a published table without a replica identity.
-        let is_safe = ReplicaIdentity::query(&self.catalog, table.oid)?.remedy().is_none();
+        let is_safe = ReplicaIdentity::query(&self.log.catalog, table.oid)?.remedy().is_none();
         self.set_published(&table, is_safe)?;
         self.wait_for_writers(&table)?;
 
-        let connection = self.catalog.open_another()?;
-        connection.begin(SNAPSHOT)?;
-        timeline::check_unchanged(&connection, self.timeline.as_deref())?;
-        let rows = connection
-            .query_rows("SELECT pg_current_snapshot()::text, pg_current_wal_insert_lsn()::text", &[])?;
-        let row = rows.first().ok_or_else(unexpected_response)?;
-        let visibility = LogPosition { saw: row.get(0), saw_until: row.get(1), ..LogPosition::default() };
+        let connection = self.log.catalog.open_another()?;
+        let visibility = self.log.begin_snapshot(&connection)?;
         if table::find_table(&connection, &options.table)?.oid != table.oid {
             return Err(Error::altered_during_start(&table.name));
         }
@@ -46,10 +40,15 @@ impl SlotLog {
             return Ok(Err(no_key_warning()));
         }
         let partitions = publication::partition_tree(&connection, table.oid)?;
-        let coverage =
-            publication::check_coverage(&connection, &self.cdc.publication, &table, &columns, &partitions);
+        let coverage = publication::check_coverage(
+            &connection,
+            &self.log.names.publication,
+            &table,
+            &columns,
+            &partitions,
+        );
         let (mut warnings, unpublished) = match coverage
-            .and_then(|found| Ok((self.cdc.check_gaps(found.gaps)?, found.unpublished_columns)))
+            .and_then(|found| Ok((CdcOptions::default().check_gaps(found.gaps)?, found.unpublished_columns)))
         {
             Err(error) if matches!(error.code, Some("log_gaps" | "no_publication")) => {
                 return Ok(Err(error.into()));
@@ -75,14 +74,14 @@ impl SlotLog {
         if !options.columns.is_empty() && !key.iter().all(|name| options.columns.contains(name)) {
             return Ok(Err(no_key_warning()));
         }
-        let fingerprint = fingerprint::query(&connection, &self.cdc.publication, &[table.oid])?
+        let fingerprint = fingerprint::query(&connection, &self.log.names.publication, &[table.oid])?
             .remove(&table.oid)
             .unwrap_or_default();
         let name = options.table.clone();
-        self.decoder.forget(&name, fingerprint::partitions(&fingerprint).chain([table.oid]));
+        self.router.forget(&name, fingerprint::partitions(&fingerprint).chain([table.oid]));
         let reader = Reader(Box::new(table::Reader::in_transaction(connection, options)?));
         let mut snapshot =
-            TableSnapshot::new(reader, [&self.decoder.database, &name, &format_lsn(self.decoder.lsn)]);
+            TableSnapshot::new(reader, [&self.router.database, &name, &format_lsn(self.log.lsn)]);
         (snapshot.columns.key, snapshot.warnings) = (key, warnings);
         let bookmark = Bookmark {
             columns: snapshot.columns.clone(),
@@ -100,15 +99,16 @@ impl SlotLog {
         let is_member = format!(
             "EXISTS (SELECT FROM pg_catalog.pg_publication p LEFT JOIN pg_catalog.pg_publication_rel r ON r.prpubid = p.oid
              WHERE pubname = {} AND (puballtables OR prrelid = {}))",
-            quote_literal(&self.cdc.publication),
+            quote_literal(&self.log.names.publication),
             table.oid
         );
         if !self.owns_publication || self.holds(&is_member)? == should_publish {
             return Ok(());
         }
         let (publication, verb) =
-            (quote_identifier(&self.cdc.publication), if should_publish { "ADD" } else { "DROP" });
+            (quote_identifier(&self.log.names.publication), if should_publish { "ADD" } else { "DROP" });
         match self
+            .log
             .catalog
             .query_text(&format!("ALTER PUBLICATION {publication} {verb} TABLE ONLY {}", table.name))
         {
@@ -125,7 +125,7 @@ impl SlotLog {
                    AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
                    AND (relation = $1 OR relation IN (SELECT relid FROM pg_partition_tree($1::regclass)))";
         let query = || -> Result<Vec<String>> {
-            Ok(self.catalog.query_rows(sql, &[&table.oid])?.iter().map(|row| row.get(0)).collect())
+            Ok(self.log.catalog.query_rows(sql, &[&table.oid])?.iter().map(|row| row.get(0)).collect())
         };
         let (writers, started_at) = (query()?, Instant::now());
         while !writers.is_empty() && query()?.iter().any(|writer| writers.contains(writer)) {

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use capture_stream::{Change, Rejected};
 use change_merge::copy_columns;
 use database::Result;
-use database::load::{Column, Session, quote_identifier, quote_literal};
+use database::load::{Column, Session, quote_literal};
 use message::change::RowChange;
 use records::RowError;
 use streaming_records::SourceColumns;
 
-use super::name_list;
+use super::{name_list, quote_column};
 use crate::postgres::columns::source_columns;
 use crate::postgres::row::RowEncoder;
 
@@ -170,9 +170,7 @@ impl<'a> RowWriter<'a> {
             .zip(fields(text))
             .filter(|(column, _)| !unchanged.contains(&column.name) || self.key.contains(&column.name));
         let values: Vec<_> = sent
-            .map(|(column, field)| {
-                format!("{} = {}", quote_identifier(&column.name), sql_value(field, column))
-            })
+            .map(|(column, field)| format!("{} = {}", quote_column(&column.name), sql_value(field, column)))
             .collect();
         let sql = format!(
             "UPDATE {} SET {} WHERE ({}) = ({old_key})",

@@ -12,26 +12,31 @@ const NULL: &str = "null";
 /// JSON that is nested deeper is compared as text.
 const MAX_DEPTH: usize = 100;
 
-pub(crate) struct Digester<'a> {
+/// Computes the hash and the key of the rows of one table.
+pub struct Digester<'a> {
     /// The index of each column, and the type of its values or of their elements.
-    columns: HashMap<&'a str, (usize, &'a str)>,
+    columns: HashMap<String, (usize, &'a str)>,
+    column_count: usize,
     key: Vec<&'a String>,
 }
 
 impl<'a> Digester<'a> {
-    pub(crate) fn new(source: &'a SourceColumns) -> Self {
-        let columns = source.columns.iter().enumerate().map(|(index, (name, column_type))| {
+    /// Creates it for a table with these columns. A warehouse's names for them count too.
+    pub fn new(source: &'a SourceColumns) -> Self {
+        let columns = source.columns.iter().enumerate().flat_map(|(index, (name, column_type))| {
             let element_type = source.logical_types.get(name).and_then(|logical| logical["list"].as_str());
-            (&**name, (index, element_type.unwrap_or(column_type)))
+            [name.clone(), crate::warehouse_column(name)]
+                .map(|name| (name, (index, element_type.unwrap_or(column_type))))
         });
         Self {
             columns: columns.collect(),
+            column_count: source.columns.len(),
             key: if source.key.is_empty() { source.names().collect() } else { source.key.iter().collect() },
         }
     }
 
     fn values(&self, row: &[u8]) -> Vec<String> {
-        let mut values = vec![NULL.to_owned(); self.columns.len()];
+        let mut values = vec![NULL.to_owned(); self.column_count];
         let parsed = ndjson::for_each_field(row, |name, value| {
             if let Some((index, column_type)) = self.columns.get(&*name.decode()) {
                 values[*index] = canonical(value, column_type, 0);
@@ -41,17 +46,31 @@ impl<'a> Digester<'a> {
         values
     }
 
-    pub(crate) fn hash(&self, row: &[u8]) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        self.values(row).hash(&mut hasher);
-        hasher.finish()
+    /// Returns the hash of a row.
+    pub fn hash(&self, row: &[u8]) -> u64 {
+        hash_values(&self.values(row))
     }
 
     /// Returns the key as a JSON object.
-    pub(crate) fn key(&self, row: &[u8]) -> String {
+    pub fn key(&self, row: &[u8]) -> String {
+        self.key_of(&self.values(row))
+    }
+
+    /// Returns both.
+    pub fn key_and_hash(&self, row: &[u8]) -> (String, u64) {
         let values = self.values(row);
+        (self.key_of(&values), hash_values(&values))
+    }
+
+    fn key_of(&self, values: &[String]) -> String {
         object(self.key.iter().filter_map(|name| Some((*name, &values[self.columns.get(name.as_str())?.0]))))
     }
+}
+
+fn hash_values(values: &[String]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    values.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// PostgreSQL cannot store a zero byte.

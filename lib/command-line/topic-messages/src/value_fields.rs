@@ -4,7 +4,7 @@ use message::change::{self, Change, Op};
 use ndjson::{FieldSelector, Value};
 use schema_registry_options::{NEEDS_REGISTRY, is_framed};
 
-use crate::format::InvalidMessage;
+use crate::InvalidMessage;
 
 /// Looks up a list of field paths.
 pub(crate) struct FieldFinder {

@@ -4,10 +4,8 @@
 use cli::Error;
 use kafka::{Connection, Partitioner};
 
-use crate::job::{Job, Partitioning};
-
 /// Compares the run's partitioner with the one that placed the topic's newest messages.
-pub(crate) struct PartitionerCheck {
+pub struct PartitionerCheck {
     connection: Connection,
     partitioner: Partitioner,
     /// Whether the document names the partitioner. Only then is a difference an error.
@@ -15,14 +13,16 @@ pub(crate) struct PartitionerCheck {
 }
 
 impl PartitionerCheck {
-    /// Returns `None` if the job does not choose partitions by key.
-    pub(crate) fn new(job: &Job) -> Option<Self> {
-        let Partitioning::Key(partitioner) = job.partitioning else { return None };
-        let is_from_document = job.is_partitioner_from_document;
-        Some(Self { connection: job.connection.clone(), partitioner, is_from_document })
+    /// Creates the check. It is due before the first message with a key.
+    pub fn new(connection: &Connection, partitioner: Partitioner, is_from_document: bool) -> Self {
+        Self { connection: connection.clone(), partitioner, is_from_document }
     }
 
-    pub(crate) fn run(self, topic: &str, context: &str) -> cli::Result<()> {
+    /// Warns of a difference.
+    ///
+    /// # Errors
+    /// Fails instead if the document names the partitioner.
+    pub fn run(self, topic: &str, context: &str) -> cli::Result<()> {
         let Self { connection, partitioner, is_from_document } = self;
         // A writer need not be allowed to read the topic.
         let detected = connection.detect_partitioner(topic).unwrap_or_else(|error| {

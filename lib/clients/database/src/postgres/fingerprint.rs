@@ -1,6 +1,6 @@
 //! Finds the migrations that change a table's rows without a trace in the log.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use streaming_records::Fingerprint;
 
@@ -94,12 +94,19 @@ pub(super) fn find_unlogged_change(stored: &Fingerprint, current: &Fingerprint) 
     let added = current.fills.difference(&stored.fills).next().map(|fact| format!("{fact} was added"));
     // TRUNCATE and VACUUM FULL replace the files too, but leave the columns alone.
     let was_rewritten = !stored.files.is_subset(&current.files) && stored.columns != current.columns;
-    let has_other_version =
-        |(name, version): &(&String, &String)| current.versions.get(*name).is_some_and(|now| now != *version);
-    let replaced =
-        stored.versions.iter().find(has_other_version).map(|(name, _)| format!("{name} was replaced"));
+    let replaced = find_replaced(&stored.versions, &current.versions);
     removed
         .or(added)
         .or(replaced)
         .or_else(|| was_rewritten.then(|| "a migration has rewritten its rows".to_owned()))
+}
+
+/// Describes something that has another version now, and so may have been outside the log in between.
+pub(super) fn find_replaced(
+    stored: &BTreeMap<String, String>,
+    current: &BTreeMap<String, String>,
+) -> Option<String> {
+    let (name, _) =
+        stored.iter().find(|(name, version)| current.get(*name).is_some_and(|now| now != *version))?;
+    Some(format!("{name} was replaced"))
 }

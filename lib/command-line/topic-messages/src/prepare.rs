@@ -4,14 +4,14 @@ use std::borrow::Cow;
 
 use message::change::{self, Op};
 use ndjson::Value;
+use schema_registry_options::Encoders;
 
-use crate::format::{Bytes, InvalidMessage, LineFormat, ProducerRecord};
-use crate::job::{Header, HeaderValue, Job, Partitioning};
-use crate::key_change;
+use crate::record::Bytes;
 use crate::value_fields::{FieldFinder, FoundFields};
+use crate::{Header, HeaderValue, InvalidMessage, Partitioning, ProducerRecord, Settings, key_change};
 
 /// Applies the options for keys, headers and partitions to records.
-pub(crate) struct RecordPreparer {
+pub struct RecordPreparer {
     /// Finds the key fields, followed by the fields of the headers.
     field_finder: FieldFinder,
     key_paths: Vec<String>,
@@ -24,40 +24,59 @@ pub(crate) struct RecordPreparer {
     /// Whether messages bring their own keys, as `--raw` lines do not.
     has_own_keys: bool,
     /// Set once a field has been looked up inside a change record.
-    pub(crate) has_seen_changes: bool,
+    pub has_seen_changes: bool,
 }
 
 /// The messages that are sent for a record.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
+pub enum Delivery {
     /// The record alone.
     Single,
     /// A copy of the record for each partition: a truncate concerns all keys.
     AllPartitions,
-    /// This message for the old key, and then the record for the new one; see [`key_change::split`].
+    /// This message for the old key, and then the record for the new one.
     KeyChange(Box<ProducerRecord<'static>>),
 }
 
 impl RecordPreparer {
-    pub(crate) fn new(job: &Job, partition_count: usize) -> Self {
+    /// Creates it for a topic with this many partitions.
+    pub fn new(settings: &Settings, partition_count: usize) -> Self {
         Self {
             field_finder: FieldFinder::new(
-                job.key_paths.iter().chain(job.headers.iter().filter_map(Header::path)),
+                settings.key_paths.iter().chain(settings.headers.iter().filter_map(Header::path)),
             ),
-            key_paths: job.key_paths.clone(),
-            source_key: job.source_key.clone(),
-            key_text: job.key_text.clone().map(String::into_bytes),
-            headers: job.headers.clone(),
-            partitioning: job.partitioning,
+            key_paths: settings.key_paths.clone(),
+            source_key: settings.source_key.clone(),
+            key_text: settings.key_text.clone().map(String::into_bytes),
+            headers: settings.headers.clone(),
+            partitioning: settings.partitioning,
             partition_count,
-            max_message_bytes: job.max_message_bytes,
-            has_own_keys: job.format != LineFormat::Raw,
+            max_message_bytes: settings.max_message_bytes,
+            has_own_keys: settings.has_own_keys,
             has_seen_changes: false,
         }
     }
 
+    /// Completes and encodes a record, and tells which messages it takes.
+    ///
+    /// # Errors
+    /// Fails if the record lacks a field, does not fit its schema, or is too large.
+    pub fn build(
+        &mut self,
+        record: &mut ProducerRecord,
+        encoders: &Encoders,
+    ) -> Result<Delivery, InvalidMessage> {
+        let mut delivery = self.prepare(record)?;
+        if let Delivery::KeyChange(for_old_key) = &mut delivery {
+            encode(encoders, for_old_key)?;
+            self.check_size(for_old_key)?;
+        }
+        encode(encoders, record)?;
+        self.check_size(record).map(|()| delivery)
+    }
+
     /// Applies the key, header and partition options to a record.
-    pub(crate) fn prepare(&mut self, record: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
+    fn prepare(&mut self, record: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
         record.partition = self.fixed_partition(record)?;
         let mut delivery = Delivery::Single;
         if !self.key_paths.is_empty() || !self.headers.is_empty() {
@@ -77,7 +96,7 @@ impl RecordPreparer {
     }
 
     /// Checks a record against `--max-bytes`.
-    pub(crate) fn check_size(&self, record: &ProducerRecord) -> Result<(), InvalidMessage> {
+    fn check_size(&self, record: &ProducerRecord) -> Result<(), InvalidMessage> {
         let size_bytes = record.size_bytes();
         if size_bytes > self.max_message_bytes {
             return Err(InvalidMessage::new(format!("{size_bytes} bytes are more than --max-bytes")));
@@ -86,7 +105,7 @@ impl RecordPreparer {
     }
 
     /// Returns the part of a value that goes to the reject topic. An oversized value is cut to at most 1 KiB.
-    pub(crate) fn truncate_for_reject<'a>(&self, value: &'a [u8]) -> &'a [u8] {
+    pub fn truncate_for_reject<'a>(&self, value: &'a [u8]) -> &'a [u8] {
         if value.len() > self.max_message_bytes { &value[..self.max_message_bytes.min(1024)] } else { value }
     }
 
@@ -221,6 +240,21 @@ impl RecordPreparer {
         let items = self.key_paths.iter().zip(values).map(|(path, value)| field_json(value, path));
         Ok(Some(format!("[{}]", items.collect::<Result<Vec<_>, _>>()?.join(",")).into_bytes()))
     }
+}
+
+/// Encodes the key and the value of a record, if they have a schema.
+fn encode(encoders: &Encoders, record: &mut ProducerRecord) -> Result<(), InvalidMessage> {
+    if let (Some(encoder), Some(key)) = (&encoders.key, &mut record.key) {
+        let mut framed = Vec::new();
+        encoder.encode_key(key, &mut framed).map_err(InvalidMessage::new)?;
+        *key = Cow::Owned(framed);
+    }
+    if let (Some(encoder), Some(value)) = (&encoders.value, &mut record.value) {
+        let mut framed = Vec::with_capacity(value.len());
+        encoder.encode(value, &mut framed).map_err(|reason| InvalidMessage::field("value", reason))?;
+        *value = Cow::Owned(framed);
+    }
+    Ok(())
 }
 
 type OwnedHeader = (Bytes<'static>, Option<Bytes<'static>>);

@@ -1,0 +1,245 @@
+//! Routes the events of the binlog to their tables.
+
+use std::collections::{BTreeSet, HashMap};
+
+use fault::FaultKind;
+use mysql_async::binlog::events::{Event, RowsEventData, TableMapEvent};
+
+use crate::capture::{Followed, Tables};
+use crate::mysql::connection::unreadable_event_error;
+use crate::mysql::definition::Definition;
+use crate::mysql::history::{Context, History};
+use crate::mysql::layout::Layout;
+use crate::mysql::log::{BinlogReader, Entry, LoggedStatement};
+use crate::mysql::position::BinlogPosition;
+use crate::mysql::statement::{Statement, TargetTable};
+use crate::mysql::value::Column;
+use crate::mysql::{migration, table, table_map};
+use crate::{Error, Result, column_types};
+
+pub(super) struct Router {
+    schema: String,
+    /// The followed tables, by the ID that their events have.
+    mapped_tables: HashMap<u64, MappedTable>,
+    /// The tables that the current transaction has changed.
+    changed_tables: BTreeSet<String>,
+}
+
+struct MappedTable {
+    name: String,
+    map: TableMapEvent<'static>,
+    layout: Layout,
+}
+
+/// Makes a table stale after an error that concerns it alone.
+fn contain(result: Result<()>, table: &mut Followed) -> Result<()> {
+    match result {
+        Err(error) if error.kind == FaultKind::Invalid => {
+            table
+                .lines
+                .truncate(table.lines.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+            table.mark_stale(error.message);
+            Ok(())
+        }
+        result => result,
+    }
+}
+
+/// Whether a table needs the current transaction: it is not stale, and its snapshot may lack it.
+fn is_wanted_by(table: &Followed, log: &BinlogReader) -> bool {
+    let snapshot = &table.bookmark.snapshot;
+    let is_early = snapshot
+        .saw_until
+        .as_deref()
+        .and_then(BinlogPosition::parse)
+        .is_some_and(|end| !log.position.has_reached(&end));
+    let is_included = || {
+        let known = log.server_info.parse_gtids(snapshot.saw.as_deref()).zip(log.transaction.gtid.clone());
+        known.is_none_or(|(included, (gtid, _))| {
+            let mut with_this = included.clone();
+            with_this.insert(gtid);
+            included.contains(&with_this)
+        })
+    };
+    table.stale.is_none() && !(is_early && is_included())
+}
+
+impl Router {
+    pub(super) fn new(schema: &str) -> Self {
+        Self { schema: schema.to_owned(), mapped_tables: HashMap::new(), changed_tables: BTreeSet::new() }
+    }
+
+    /// Drops what is known about a table, before a new snapshot.
+    pub(super) fn forget(&mut self, table: &str) {
+        self.mapped_tables.retain(|_, mapped| mapped.name != table);
+    }
+
+    pub(super) fn route(&mut self, entry: Entry, tables: &mut Tables, log: &mut BinlogReader) -> Result<()> {
+        match entry {
+            Entry::Begin => self.changed_tables.clear(),
+            Entry::Savepoint(_) => {}
+            Entry::Rollback(_) => self.abandon(tables, "the log has changes that were rolled back", false),
+            Entry::XaPrepare => self.abandon(tables, "XA transactions change it", true),
+            Entry::NewFile => self.mapped_tables.clear(),
+            Entry::Incident => {
+                mark_all_stale(tables, log, "the server reports that changes are missing from its log");
+            }
+            Entry::Statement(statement) => self.handle_statement(&statement, tables, log)?,
+            Entry::TableMap(event, map) => self.handle_table_map(event, map, tables, log)?,
+            Entry::Rows(rows) => self.handle_rows(rows, tables, log)?,
+        }
+        Ok(())
+    }
+
+    /// Gives up the tables that have changes which may never be committed.
+    fn abandon(&mut self, tables: &mut Tables, reason: &str, is_unsupported: bool) {
+        for name in std::mem::take(&mut self.changed_tables) {
+            let Some(table) = tables.get_mut(&name) else { continue };
+            table.lines.clear();
+            table.mark_stale(reason);
+            table.is_unsupported |= is_unsupported;
+        }
+    }
+
+    fn handle_statement(
+        &mut self,
+        statement: &LoggedStatement,
+        tables: &mut Tables,
+        log: &mut BinlogReader,
+    ) -> Result<()> {
+        let (schema, text) = (self.schema.clone(), statement.text);
+        // The log does not have the changes of that statement's triggers either.
+        if tables
+            .keys()
+            .any(|name| Statement::classify(text, statement.target(&schema, name)) == Statement::ModifyRows)
+        {
+            mark_all_stale(tables, log, "the log has a statement instead of the changed rows");
+        }
+        for (name, table) in tables {
+            if !is_wanted_by(table, log) {
+                continue;
+            }
+            let target = statement.target(&schema, name);
+            if let Some(reason) = statement.find_gap(target) {
+                table.mark_stale(reason);
+                continue;
+            }
+            match Statement::classify(text, target) {
+                Statement::Other if !target.is_altered_by(text) => {}
+                Statement::Other => contain(self.add_columns(name, table, log), table)?,
+                Statement::Alter(_) if migration::keeps_rows(text) => {
+                    contain(self.add_columns(name, table, log), table)?;
+                }
+                Statement::Truncate => {
+                    log.write_change(
+                        [&schema, name],
+                        None,
+                        &Layout::default(),
+                        [None, None],
+                        &mut table.lines,
+                    )?;
+                }
+                _ => table.mark_stale("a migration has changed it"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes appended columns from the catalog. If that is ahead of the log, the next table map does not match.
+    fn add_columns(&mut self, name: &str, table: &mut Followed, log: &mut BinlogReader) -> Result<()> {
+        let catalog = Definition::new(&table::query_columns(&mut log.connection, &self.schema, name)?);
+        let (stored, current) =
+            (table.bookmark.snapshot.definition.get_or_insert_default(), catalog.to_stored());
+        if !current.starts_with(stored) {
+            return Err(Error::invalid("a migration has changed it"));
+        }
+        *stored = current;
+        let key = table::unique_key(&mut log.connection, &self.schema, name)?;
+        let layout = Layout::new(&catalog, &table.selection, 0)?;
+        table.set_columns(&column_types::describe(layout.columns().map(Column::sink_column), &key));
+        self.mapped_tables.retain(|_, mapped| mapped.name != name);
+        Ok(())
+    }
+
+    fn handle_table_map(
+        &mut self,
+        event: &Event,
+        map: &TableMapEvent,
+        tables: &mut Tables,
+        log: &mut BinlogReader,
+    ) -> Result<()> {
+        let name = map.table_name();
+        let table = tables
+            .get_mut(&*name)
+            .filter(|table| map.database_name() == self.schema && is_wanted_by(table, log));
+        match table {
+            None => _ = self.mapped_tables.remove(&map.table_id()),
+            Some(_) if self.mapped_tables.get(&map.table_id()).is_some_and(|mapped| mapped.name == name) => {}
+            Some(table) => contain(self.map_table(event, map, table, log), table)?,
+        }
+        Ok(())
+    }
+
+    fn map_table(
+        &mut self,
+        event: &Event,
+        map: &TableMapEvent,
+        table: &mut Followed,
+        log: &mut BinlogReader,
+    ) -> Result<()> {
+        let name = map.table_name().into_owned();
+        self.mapped_tables.retain(|id, mapped| mapped.name != name && *id != map.table_id());
+        let mut history =
+            History::new(log.server_info.is_mariadb, table.bookmark.snapshot.definition.as_deref());
+        let types = table_map::column_types(map)?;
+        if !history.matches(&types) {
+            return Err(Error::invalid("its columns have changed"));
+        }
+        let target = TargetTable {
+            schema: &self.schema,
+            table: &name,
+            default_schema: "",
+            ignores_case: log.lowercases_names,
+        };
+        let (definition, _) = history.resolve(
+            map,
+            &mut Context { connection: &mut log.connection, target, position: &log.position },
+        )?;
+        let layout = Layout::new(definition, &table.selection, types.len())?;
+        table.set_columns(&column_types::describe(
+            layout.columns().map(Column::sink_column),
+            &table.bookmark.columns.key,
+        ));
+        let decodable = table_map::for_decoding(event, map).map_err(unreadable_event_error)?;
+        self.mapped_tables.insert(map.table_id(), MappedTable { name, map: decodable, layout });
+        Ok(())
+    }
+
+    fn handle_rows(
+        &mut self,
+        rows: &RowsEventData,
+        tables: &mut Tables,
+        log: &mut BinlogReader,
+    ) -> Result<()> {
+        let Some(MappedTable { name, map, layout }) = self.mapped_tables.get(&rows.table_id()) else {
+            return Ok(());
+        };
+        let Some(table) = tables.get_mut(name).filter(|table| table.stale.is_none()) else { return Ok(()) };
+        self.changed_tables.insert(name.clone());
+        let written = rows.rows(map).try_for_each(|row| {
+            let (before, after) = row.map_err(unreadable_event_error)?;
+            log.write_change(
+                [&self.schema, name],
+                None,
+                layout,
+                [before.as_ref(), after.as_ref()],
+                &mut table.lines,
+            )
+        });
+        contain(written, table)
+    }
+}
+
+fn mark_all_stale(tables: &mut Tables, log: &BinlogReader, reason: &str) {
+    tables.values_mut().filter(|table| is_wanted_by(table, log)).for_each(|table| table.mark_stale(reason));
+}
