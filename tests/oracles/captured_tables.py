@@ -16,8 +16,6 @@ import uuid
 from collections import Counter
 from pathlib import Path
 
-from pyiceberg.table import StaticTable
-
 TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?([+-]\d\d:\d\d)?")
 
 
@@ -56,6 +54,9 @@ class Mariadb(Postgres):
 
 
 def lake_rows(directory):
+    # The import takes a second, and not every caller reads a lake.
+    from pyiceberg.table import StaticTable
+
     table = StaticTable.from_metadata(os.path.abspath(directory))
     documents = {field.name for field in table.schema().fields if field.doc == "JSON"}
     for row in table.scan().to_arrow().to_pylist():
@@ -98,4 +99,5 @@ def main(source, warehouse, lake, prefix=""):
     sys.exit(not tables)
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    main(*sys.argv[1:])
