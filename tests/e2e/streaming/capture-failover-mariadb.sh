@@ -1,6 +1,6 @@
 #!/bin/bash
-# MariaDB switches over, fails over by GTID, is restored from a copy of its disk, and logs an incident, between random writes.
-# The copies of db-capture equal their source or have an alarm. SEED varies it.
+# MariaDB switches over, stops replicating, fails over by GTID, is restored from a copy of its disk, and logs an incident,
+# between random writes. The copies of db-capture equal their source or have an alarm. SEED varies it.
 # Weight: 1
 # Needs: need_capture
 # Shares: kafka
@@ -32,6 +32,9 @@ promote() {
   SOURCE=$REPLICA REPLICA=$former
 }
 
+# list_hosts FIRST SECOND: the URL gets these servers. The capture reads the first that answers.
+list_hosts() { sed -i "s|mysql://app@[^/]*|mysql://app@127.0.0.1:$(cat "$1/port"),127.0.0.1:$(cat "$2/port")|" initial.yaml pipeline.yaml; }
+
 # switch_over NAME [--allow-outage]: the primary keeps running, as a replica without log_slave_updates.
 switch_over() {
   sed -i /log-slave-updates/d "$SOURCE/flags" && build_replica
@@ -44,14 +47,21 @@ switch_over() {
 }
 
 switch_over 'a switchover demotes the only host of the URL' --allow-outage
-sed -i "s|127.0.0.1:$(cat a/port)/|127.0.0.1:$(cat a/port),127.0.0.1:$(cat b/port)/|" initial.yaml
+list_hosts "$SOURCE" "$REPLICA"
 end_event
 switch_over 'a switchover to the other host of the URL'
 end_event
 
+build_replica && list_hosts "$REPLICA" "$SOURCE"
+begin_event 'the first host of the URL is a replica, and stops replicating' --services
+on "$REPLICA" 'STOP SLAVE'
+write_rows unreplicated && catch_up --allow-outage
+on "$REPLICA" 'START SLAVE' && within 60 has_replicated
+end_event
+
 for round in $(seq "$(repetitions)"); do
   for loss in nothing 'published changes'; do
-    build_replica
+    build_replica && list_hosts "$SOURCE" "$REPLICA"
     begin_event "failover $round: the replica lacks $loss"
     [ "$loss" = nothing ] || { within 60 has_replicated && on "$REPLICA" 'STOP SLAVE'; }
     write_rows published && catch_up
