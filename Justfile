@@ -117,6 +117,10 @@ bench-stream-cdc *args:
 bench-stream-database *args:
     tests/bench/stream-database {{args}}
 
+# Measure what a capture costs its database
+bench-stream-source *args:
+    tests/bench/stream-source {{args}}
+
 # The former name of a part of bench-stream-lake
 [private]
 bench-stream-csv *args: (bench-stream-lake args)

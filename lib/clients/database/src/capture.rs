@@ -104,6 +104,10 @@ pub trait ChangeLog {
     fn resume(&mut self, position: &LogPosition, tables: &mut Tables) -> Result<()>;
     /// Returns all relations, and finds the followed tables that have become stale.
     fn check_catalog(&mut self, tables: &mut Tables) -> Result<Vec<Relation>>;
+    /// Returns why the server gets none of the application's changes, if it does not.
+    fn find_standstill(&mut self) -> Result<Option<String>> {
+        Ok(None)
+    }
     /// Starts the snapshot of a table. The inner error says why the log cannot have all its changes.
     fn snapshot(
         &mut self,

@@ -17,6 +17,9 @@ const INCOMPLETE: Rule = Rule::new(TOOL, "copy-incomplete", Severity::High, "the
 const COPYING: Rule =
     Rule::new(TOOL, "table-copying", Severity::Low, "the table is being copied").fix("wait");
 const LIMITED: Rule = Rule::new(TOOL, "table-limit", Severity::Low, "the table's copies have a limit");
+const STALLED: Rule =
+    Rule::new(TOOL, "source-stalled", Severity::High, "the copies stand still with their source")
+        .fix("start its replication, or name the primary in the URL");
 const DIFFERS: Rule = Rule::new(TOOL, "copy-differs", Severity::High, "the copy had other rows than its table")
     .fix("these rows are copied again, and the next comparison ends the alarm; find what bypasses the log, or writes to the copy");
 const PROVEN: Rule =
@@ -40,6 +43,15 @@ impl Stream<'_> {
     ) -> Vec<Finding> {
         let mut report = Report { stream: self, state, document, findings: Vec::new() };
         report.check_heartbeat(&self.capture.name, state.source.heartbeat);
+        if let Some((since_ms, reason)) = &state.source.standstill {
+            let is_long = now_ms().saturating_sub(*since_ms) > self.patience_ms();
+            report.add(
+                &STALLED,
+                if is_long { Status::Fail } else { Status::Warn },
+                &self.capture.name,
+                reason,
+            );
+        }
         let max = self.pipeline.watch.slot_max.unwrap_or(DEFAULT_SLOT_MAX);
         if let Some(bytes) = state.source.retained_bytes.filter(|bytes| *bytes > max.bytes) {
             report

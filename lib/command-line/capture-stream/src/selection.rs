@@ -333,7 +333,8 @@ impl<'a, 'r> Resolver<'a, 'r> {
             .or_else(|| self.ancestors(relation).into_iter().find_map(|parent| self.hiding_entry(parent)))
     }
 
-    /// Withholds each new table that has the ID of a hidden one that is gone, or of its former partition.
+    /// Withholds each new table that may have the rows of a hidden one: it has that ID, or that of a former partition.
+    /// Without OIDs, a migration may change the ID too, so any table that appears while a hidden one vanishes is in doubt.
     fn follow_renames(&mut self, earlier: &[HiddenTable], states: &BTreeMap<String, TableState>) {
         let capture = self.selection.capture;
         let is_published = |relation: &Relation| {
@@ -341,27 +342,33 @@ impl<'a, 'r> Resolver<'a, 'r> {
                 .get(&relation.name)
                 .is_some_and(|state| !state.topic.is_empty() && state.dropped_at_ms.is_none())
         };
+        let has_appeared = |relation: &Relation| {
+            !relation.has_oid
+                && !states.is_empty()
+                && states.get(&relation.name).is_none_or(|state| state.is_new)
+        };
+        let ids: Vec<_> = self.relations.iter().map(short_id).collect();
         for table @ HiddenTable { entry, name, id } in earlier {
             let is_hiding = capture.tables.contains(entry)
                 || capture.rules.get(entry).is_some_and(TableRules::hides_anything);
-            if !is_hiding
-                || self.by_name.get(name).is_some_and(|relation| {
-                    short_id(relation) == *id && self.inherited_entry(relation).is_some()
-                })
-            {
+            if !is_hiding {
                 continue;
             }
+            let is_in_place = self.by_name.get(name).is_some_and(|relation| {
+                short_id(relation) == *id && self.inherited_entry(relation).is_some()
+            });
+            let has_vanished = !self.by_name.contains_key(name) && !ids.contains(id);
             let mut is_withheld = false;
-            for relation in self.relations {
-                if !is_published(relation)
-                    && self.inherited_entry(relation).is_none()
-                    && short_id(relation) == *id
-                {
-                    is_withheld |= self.doubt(
-                        relation,
-                        entry,
-                        &format!("it may be the former {name}, which `{entry}` hides"),
-                    );
+            for (relation, own_id) in self.relations.iter().zip(&ids) {
+                let likeness = match () {
+                    () if own_id == id && !is_in_place => "the former",
+                    () if own_id == id && has_appeared(relation) => "a copy or a former partition of",
+                    () if has_vanished && has_appeared(relation) => "the former",
+                    () => continue,
+                };
+                if !is_published(relation) && self.inherited_entry(relation).is_none() {
+                    let reason = format!("it may be {likeness} {name}, which `{entry}` hides");
+                    is_withheld |= self.doubt(relation, entry, &reason) && !is_in_place;
                 }
             }
             self.selection.hidden.extend(is_withheld.then(|| table.clone()));

@@ -76,6 +76,9 @@ pub struct SourceState {
     pub log: Option<LogPosition>,
     /// The size of the log that its slot retains.
     pub retained_bytes: Option<u64>,
+    /// The time since which its server gets no changes, and the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standstill: Option<(u64, String)>,
     /// The position of each topic's last message.
     pub positions: BTreeMap<String, Position>,
     /// The tables that the document hides in whole or in part, by which it recognizes them under another name.

@@ -15,11 +15,21 @@ pub struct Relation {
     pub parents: Vec<String>,
     /// A text that a rename does not change: the OID, or else one made of the column names, which other tables may share.
     pub id: String,
+    /// Whether `id` is an OID.
+    pub has_oid: bool,
 }
 
 impl Relation {
     /// Describes a relation of the only schema that is listed.
     pub fn in_schema(schema: &str, name: String, is_table: bool, id: String) -> Self {
-        Self { local_name: name.clone(), name, schema: schema.to_owned(), is_table, parents: Vec::new(), id }
+        Self {
+            local_name: name.clone(),
+            name,
+            schema: schema.to_owned(),
+            is_table,
+            parents: Vec::new(),
+            id,
+            has_oid: false,
+        }
     }
 }

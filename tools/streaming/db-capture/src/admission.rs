@@ -82,7 +82,12 @@ pub(crate) fn find_breaking_change(before: &SourceColumns, after: &SourceColumns
             )
         })
     });
-    renamed.or(retyped).or_else(|| database::describe_key_change(Some(&before.key), &after.key))
+    // A dropped column is followed, also if other columns take its place as the key.
+    let has_dropped_key =
+        !after.key.is_empty() && before.key.iter().any(|name| after.type_of(name).is_none());
+    renamed
+        .or(retyped)
+        .or_else(|| database::describe_key_change(Some(&before.key), &after.key).filter(|_| !has_dropped_key))
 }
 
 /// Whether a type is of the same kind as an `old` one, and at least as wide.

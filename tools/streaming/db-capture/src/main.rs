@@ -48,13 +48,14 @@
 //! - A new column that is null in all rows is added to the copies.
 //! - The table is copied again after a new column with a default, a wider type, a time zone for a timestamp, a dropped
 //!   column, a removed, attached or rewritten partition, a new cascade, a renamed enum label, a replaced table, or changed `rules`. The copies keep a dropped column, as null.
-//! - Another key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
+//! - It is also copied again if a column of the key is dropped, and other columns that it had become the key.
+//! - Any other new key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
 //!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
 //! - The copies of a dropped or renamed table keep their rows.
 //! - With `new_tables: approve`, a new table is stopped until a person approves it, once the document hides anything.
 //! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
-//!   `MySQL` and `SQLite` have no IDs of tables, so there it must keep its column names. So is a detached partition of it, and
-//!   its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.
+//!   `MySQL` and `SQLite` have no IDs of tables, so there a new table is stopped if it has the column names of a hidden one, or
+//!   appears while one vanishes. So is a detached partition of it, and its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.
 //!
 //! All tables are copied again if the slot or the binlog is lost, or the server is restored to an earlier state. One is if a sink finds that messages have expired.
 //!

@@ -56,6 +56,7 @@
 //!
 //! - `step-silent`: a step has made no progress for `watch.lag_for`; it has the step's last error
 //! - `sink-stuck`: a message has waited that long, beyond the sink's commit interval
+//! - `source-stalled`: the source reads a replica of `MySQL` that has not replicated for that long
 //! - `slot-size`: the slot retains more log than `watch.slot_max`
 //! - `table-stopped`, `table-rejects`, `copy-incomplete`: a table or one of its copies
 //! - `copy-differs`: the continuous comparison has found wrong rows; it has their keys

@@ -62,7 +62,10 @@ impl super::Session for Session {
         let ids: std::collections::HashMap<_, _> = ids.iter().map(|row| (&row[..2], &row[2])).collect();
         let describe = |row: &Vec<String>| {
             let id = ids.get(&row[..2]).map_or_else(|| row[1].clone(), |id| (*id).clone());
-            let relation = Relation::in_schema(&row[0], row[1].clone(), row[2] == "BASE TABLE", id);
+            let relation = Relation {
+                has_oid: true,
+                ..Relation::in_schema(&row[0], row[1].clone(), row[2] == "BASE TABLE", id)
+            };
             if row[0] == "public" { relation } else { Relation { name: row[..2].join("."), ..relation } }
         };
         Ok(rows.iter().map(describe).collect())

@@ -147,6 +147,10 @@ impl ChangeLog for Binlog {
         table::list_relations(&mut self.log.connection, &self.server)
     }
 
+    fn find_standstill(&mut self) -> Result<Option<String>> {
+        gaps::find_standstill(&mut self.log.connection)
+    }
+
     fn snapshot(
         &mut self,
         options: ReadOptions,

@@ -13,7 +13,8 @@ pub(crate) struct TableInfo {
 }
 
 /// Storage engines whose tables do not store their own rows.
-const ENGINES_WITHOUT_OWN_ROWS: [&str; 5] = ["MRG_MYISAM", "FEDERATED", "CONNECT", "SPIDER", "SEQUENCE"];
+const ENGINES_WITHOUT_OWN_ROWS: [&str; 6] =
+    ["BLACKHOLE", "MRG_MYISAM", "FEDERATED", "CONNECT", "SPIDER", "SEQUENCE"];
 
 impl TableInfo {
     pub(crate) fn query(connection: &mut Connection, schema: &str, table: &str) -> Result<Self> {
@@ -63,6 +64,7 @@ pub(crate) fn find_gaps(connection: &mut Connection, schema: &str, table: &str) 
     let mut gaps = filter_gaps(connection, schema, table)?;
     gaps.extend(replica_gap(connection)?);
     gaps.extend(cascade_gap(connection, schema, table)?);
+    gaps.extend(merge_gap(connection, schema, table)?);
     Ok(gaps)
 }
 
@@ -177,6 +179,46 @@ fn cascade_gap(connection: &mut Connection, schema: &str, table: &str) -> Result
             "delete them by statements or triggers instead of the foreign key, or use --mode snapshot; --accept-gaps continues without these changes",
         )
     }))
+}
+
+/// Finds the gap of a table that is part of a MERGE table, under whose name the log has the changes made through it.
+fn merge_gap(connection: &mut Connection, schema: &str, table: &str) -> Result<Option<Gap>> {
+    if TableInfo::query(connection, schema, table)?.is_transactional {
+        return Ok(None);
+    }
+    let sql = format!(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND engine = 'MRG_MyISAM'",
+        super::connection::quote_literal(schema)
+    );
+    for name in connection.query_rows(&sql)?.into_iter().flatten().flatten() {
+        let ddl = show_create_table(connection, schema, &name)?;
+        if ddl.rsplit_once("UNION=").is_some_and(|(_, members)| members.contains(&quote_identifier(table))) {
+            let message = format!("the changes of {table} through the MERGE table {name} are not in its log");
+            return Ok(Some(Gap::partial(message, "remove it from that table, or use --mode snapshot")));
+        }
+    }
+    Ok(None)
+}
+
+/// Finds a read-only replica that does not replicate, so that its log stands still.
+pub(super) fn find_standstill(connection: &mut Connection) -> Result<Option<String>> {
+    if connection.query_value("SELECT @@GLOBAL.read_only")?.is_none_or(|value| value == "0" || value == "OFF")
+    {
+        return Ok(None);
+    }
+    // MariaDB tells this to any user, and MySQL to one with REPLICATION CLIENT.
+    let count = connection.query_rows("SHOW GLOBAL STATUS LIKE 'Slaves_running'")?;
+    let is_stopped = if let Some(row) = count.first() {
+        let position = connection.query_value("SELECT @@GLOBAL.gtid_slave_pos")?;
+        row.get(1).and_then(Option::as_deref) == Some("0") && position.is_some_and(|text| !text.is_empty())
+    } else {
+        // The columns are Replica_IO_Running and Replica_SQL_Running.
+        let is_running = |row: &Vec<Option<String>>| {
+            row.iter().skip(10).take(2).all(|value| value.as_deref() == Some("Yes"))
+        };
+        !connection.query_rows("SHOW REPLICA STATUS").unwrap_or_default().iter().all(is_running)
+    };
+    Ok(is_stopped.then(|| "the server is a replica, and does not replicate".to_owned()))
 }
 
 /// Extracts the foreign keys that modify rows from the output of `SHOW CREATE TABLE`.

@@ -24,6 +24,13 @@ pub(super) fn keeps_rows(statement: &str) -> bool {
     (is_at(0, "ALTER") || is_at(1, "INDEX") || is_at(2, "INDEX")) && !(0..tokens.len()).any(is_risky)
 }
 
+/// Whether a statement may make a table part of a MERGE table.
+pub(super) fn merges(statement: &str, table: &str) -> bool {
+    let tokens = tokenize(statement);
+    let is_definition = tokens.iter().take(5).any(|token| token.is_keyword("TABLE"));
+    is_definition && tokens.iter().any(|token| token.is_keyword("UNION")) && statement.contains(table)
+}
+
 /// Whether an ALTER TABLE that edits no column deletes rows, or makes later changes bypass the log.
 pub(super) fn bypasses_log(statement: &str) -> bool {
     let tokens = tokenize(statement);

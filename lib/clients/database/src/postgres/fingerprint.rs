@@ -17,13 +17,16 @@ const QUERY: &str = "WITH RECURSIVE tree(root, oid) AS (
         UNION ALL SELECT root, inhrelid FROM tree JOIN pg_catalog.pg_inherits ON inhparent = oid
     ), parts AS (SELECT root, c.oid, relname, relnamespace, relfilenode, reltype, relreplident, relispartition, relpersistence
         FROM tree JOIN pg_catalog.pg_class c USING (oid)
-    ), columns AS (SELECT root, oid, attnum, attname, atttypid, atthasmissing, a.xmin
+    ), columns AS (SELECT root, oid, attnum, attname, atttypid, atthasmissing, attgenerated, a.xmin
         FROM tree JOIN pg_catalog.pg_attribute a ON attrelid = oid AND attnum > 0 AND NOT attisdropped)
     SELECT root, 'required', format('the table %s (%s/%s/%s)', relname, relnamespace, relreplident, relpersistence) FROM parts WHERE oid = root
     UNION ALL SELECT root, 'required', $3 || oid FROM parts WHERE oid <> root
     UNION ALL SELECT root, 'required', format('the column %s (%s)', attname, attnum) FROM columns WHERE oid = root
     UNION ALL SELECT root, 'required', format('the key (%s)', indkey)
         FROM parts JOIN pg_catalog.pg_index ON indrelid = oid AND oid = root AND (indisprimary OR indisreplident)
+    UNION ALL SELECT root, 'required', 'the immediate check of the key'
+        FROM parts JOIN pg_catalog.pg_index ON indrelid = oid AND oid = root AND indisprimary AND indimmediate
+    UNION ALL SELECT root, 'required', format('the expression of the column %s', attname) FROM columns WHERE oid = root AND attgenerated <> ''
     UNION ALL SELECT root, 'required', format('the label %s (%s)', enumlabel, e.oid)
         FROM columns c JOIN pg_catalog.pg_type t ON t.oid = atttypid AND c.oid = root
         JOIN pg_catalog.pg_enum e ON enumtypid IN (t.oid, typelem, typbasetype)

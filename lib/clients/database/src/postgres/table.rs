@@ -95,6 +95,7 @@ pub(super) fn list_relations(connection: &Connection) -> Result<Vec<Relation>> {
             SELECT inhrelid, array_agg(name) AS parents FROM pg_catalog.pg_inherits JOIN r ON r.oid = inhparent GROUP BY 1
         ) i ON inhrelid = r.oid ORDER BY 1";
     let parse = |row: &tokio_postgres::Row| Relation {
+        has_oid: true,
         name: row.get(0),
         schema: row.get(1),
         local_name: row.get(2),

@@ -115,6 +115,9 @@ impl Run<'_> {
     pub(super) fn check_catalog(&mut self) -> Result<(), Failure> {
         let relations = self.source.check_catalog(&mut self.followed)?;
         self.select(relations);
+        let reason = self.source.log.as_mut().map(|log| log.find_standstill()).transpose()?.flatten();
+        let since_ms = self.state.standstill.as_ref().map_or_else(now_ms, |(since_ms, _)| *since_ms);
+        self.state.standstill = reason.map(|reason| (since_ms, reason));
         let existing: BTreeSet<_> = self.selection.selected().cloned().collect();
         if existing.len() > MAX_TABLES {
             let reason = format!("{} tables are selected, more than {MAX_TABLES}", existing.len());

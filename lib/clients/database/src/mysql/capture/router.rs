@@ -125,6 +125,9 @@ impl Router {
                 continue;
             }
             match Statement::classify(text, target) {
+                _ if migration::merges(text, name) => {
+                    table.mark_stale("it may have become part of a MERGE table");
+                }
                 Statement::Other if !target.is_altered_by(text) => {}
                 Statement::Other => contain(self.add_columns(name, table, log), table)?,
                 Statement::Alter(_) if migration::keeps_rows(text) => {
