@@ -356,7 +356,7 @@ MARIADB = Forms(
         Form("{alter} " + MYISAM, "{alter} CHECKSUM = 1, DELAY_KEY_WRITE = 1, PACK_KEYS = 1"),
         Form("{alter} ENGINE = Aria", "{alter} PAGE_CHECKSUM = 1, TRANSACTIONAL = 1, ROW_FORMAT = PAGE"),
         Form("{alter} MODIFY note varchar(3000), ENGINE = MEMORY"),
-        Form("{alter} ENGINE = BLACKHOLE", "INSERT INTO {t} (id) VALUES (1000)"),
+        Form("{alter} ENGINE = BLACKHOLE", "INSERT INTO {t} (id) VALUES (1000)", repair="{alter} ENGINE = InnoDB"),
         Form("{alter} ENGINE = MERGE, UNION = ({x}), INSERT_METHOD = LAST", Write("{x}"), options=MYISAM,
              before=("CREATE TABLE {x} LIKE {t}", Write("{x}")), repair="{alter} ENGINE = InnoDB"),
         Form("{alter} ROW_FORMAT = COMPRESSED, KEY_BLOCK_SIZE = 8"),

@@ -111,7 +111,7 @@ kafka_topic foreign 1
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 0 topics apply
 assert_records 'map([.target, .check, .status]) == [["X","left-over","warn"],["Y","left-over","warn"]]'
-expect 1 topics check
+expect 0 topics check
 assert_records 'map(select(.check == "left-over") | .target) == ["X","Y"]'
 expect 1 topics apply --prune
 assert_records '.[0].error == "not_empty"'

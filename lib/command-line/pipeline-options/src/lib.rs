@@ -29,3 +29,10 @@ pub fn warn_of_relative_paths(file: &Input, mut part: impl SecretFiles, rendered
         path.to_owned()
     });
 }
+
+/// Returns the hash of a query's definition, which its checkpoint carries.
+pub fn query_fingerprint(document: &pipeline::Pipeline, query: &pipeline::Query) -> String {
+    let settings: Vec<_> =
+        document.query_definition(query).iter().map(|(key, value)| format!("{key}={value}")).collect();
+    files::sha256_hex(settings.join("\n").as_bytes())[..16].to_owned()
+}

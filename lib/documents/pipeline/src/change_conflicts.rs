@@ -2,7 +2,9 @@
 
 use crate::clean::Rule;
 use crate::expressions::{Aggregate, PartitionSource};
-use crate::model::{Engine, LoadMode, Mode, Pipeline, Sink, Source, TableFormat, Windows};
+use crate::graph::{TopicKind, TopicOrigin};
+use crate::model::{Engine, LoadMode, Pipeline, Sink, TableFormat, Windows};
+use crate::query::Query;
 use crate::warnings::Warning;
 
 /// The fields of a `row_change` record.
@@ -16,19 +18,39 @@ impl Pipeline {
     /// changes, and for each sink that applies them from a topic that does not keep those of a row in order.
     pub fn change_conflicts(&self) -> Vec<Warning> {
         let windows = self.windows.iter().filter_map(|step| self.window_conflict(step));
-        windows.chain(self.sinks.iter().filter_map(|sink| self.sink_conflict(sink))).collect()
+        let queries = self.queries.iter().filter_map(|query| self.query_conflict(query));
+        windows.chain(queries).chain(self.sinks.iter().filter_map(|sink| self.sink_conflict(sink))).collect()
     }
 
-    /// Returns the first source that writes change records to one of these topics, with its index.
-    fn change_source(&self, topics: &[String]) -> Option<(usize, &Source)> {
-        self.sources
+    /// Returns the first step that writes change records to one of these topics.
+    fn change_source(&self, topics: &[String]) -> Option<TopicOrigin<'_>> {
+        topics
             .iter()
-            .enumerate()
-            .find(|(_, source)| source.writes_changes() && topics.contains(&source.to))
+            .filter_map(|topic| self.topic_origin(topic))
+            .find(|origin| origin.kind == TopicKind::Changes)
+    }
+
+    /// Only the messages of a capture tell which row they change, and when a snapshot is whole.
+    fn query_conflict(&self, query: &Query) -> Option<Warning> {
+        let mut inputs = query
+            .from
+            .values()
+            .filter(|input| !input.reads_change_records() && !self.is_captured(&input.topic));
+        let origin = inputs.find_map(|input| self.change_source(std::slice::from_ref(&input.topic)))?;
+        Some(Warning {
+            path: origin.path,
+            message: format!(
+                "{} reads columns, but {} writes change records, which have them inside the row",
+                query.name, origin.step
+            ),
+            hint: "a query applies changes if it reads the topic of a capture, whose `rules` can clean them"
+                .to_owned(),
+            steps: vec![query.name.clone()],
+        })
     }
 
     fn window_conflict(&self, step: &Windows) -> Option<Warning> {
-        let (n, source) = self.change_source(&step.from)?;
+        let origin = self.change_source(&step.from)?;
         let field = step.input_fields().into_iter().find(|field| !is_row_change_field(field))?;
         let problem = match step.engine {
             Engine::Spark => "which have it inside the row",
@@ -36,12 +58,13 @@ impl Pipeline {
             Engine::Native => "and their first update or delete will end the step",
         };
         Some(Warning {
-            path: format!("sources[{n}].mode"),
+            path: origin.path,
             message: format!(
                 "{} reads {field}, but {} writes change records, {problem}",
-                step.name, source.name
+                step.name, origin.step
             ),
-            hint: EXTRACT_ROWS_HINT.to_owned(),
+            hint: if self.capture(origin.step).is_some() { "use a query" } else { EXTRACT_ROWS_HINT }
+                .to_owned(),
             steps: vec![step.name.clone()],
         })
     }
@@ -61,7 +84,7 @@ impl Pipeline {
                 return conflict.filter(|_| warehouse.mode == LoadMode::Merge);
             }
         };
-        let (n, source) = self.change_source(&lake.from)?;
+        let origin = self.change_source(&lake.from)?;
         let mut fields = lake.partition.iter().filter_map(|partition| match &partition.source {
             PartitionSource::Topic => None,
             PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
@@ -70,10 +93,10 @@ impl Pipeline {
         });
         let field = fields.find(|field| !is_row_change_field(field))?;
         Some(Warning {
-            path: format!("sources[{n}].mode"),
+            path: origin.path,
             message: format!(
                 "{} reads {field}, but {} writes change records, which have it inside the row",
-                lake.name, source.name
+                lake.name, origin.step
             ),
             hint: format!("apply the changes with format: iceberg and a key; or {EXTRACT_ROWS_HINT}"),
             steps: vec![lake.name.clone()],
@@ -103,19 +126,15 @@ fn is_row_change_field(path: &str) -> bool {
         .is_ok_and(|names| names.first().is_some_and(|name| ROW_CHANGE_FIELDS.contains(&name.as_str())))
 }
 
-impl Source {
-    /// Whether the source writes `row_change` records, which nest the columns in `before` and `after`. False
-    /// if a cleaning rule may move the columns to the top level.
-    fn writes_changes(&self) -> bool {
-        let may_unnest_columns = |rule: &Rule| match rule {
-            Rule::Jq(text) => text.contains("after"),
-            Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
-                rule.fields().iter().any(|field| ROW_CHANGE_FIELDS.contains(&field.top_level_name()))
-            }
-            _ => false,
-        };
-        self.mode == Mode::Cdc && !self.clean.iter().any(may_unnest_columns)
-    }
+/// Whether a cleaning rule may move the columns of `row_change` records to the top level.
+pub(crate) fn unnests_changes(rules: &[Rule]) -> bool {
+    rules.iter().any(|rule| match rule {
+        Rule::Jq(text) => text.contains("after"),
+        Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
+            rule.fields().iter().any(|field| ROW_CHANGE_FIELDS.contains(&field.top_level_name()))
+        }
+        _ => false,
+    })
 }
 
 impl Windows {

@@ -34,6 +34,9 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_captures();
         validator.check_queries_and_transforms();
     }
+    if problems.is_empty() {
+        pipeline.missing_columns().into_iter().for_each(|(path, reason)| validator.report(path, reason));
+    }
 }
 
 impl Validator<'_> {

@@ -588,6 +588,7 @@ fn decode_watch(field: &Field) -> Option<Watch> {
         lag_for: keys.optional_or("lag_for", defaults::lag_for(), Field::parse),
         age_max: keys.optional("age_max", validators::positive_span),
         slot_max: keys.optional("slot_max", Field::parse),
+        lost_max: keys.optional("lost_max", |f| f.integer(0..=u32::MAX)),
         freshness: keys.optional("freshness", validators::positive_span),
     };
     keys.finish();

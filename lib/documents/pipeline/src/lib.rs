@@ -17,6 +17,7 @@ mod defaults;
 mod engines;
 mod expressions;
 mod field_path;
+mod graph;
 mod implicit_topics;
 mod model;
 mod query;
@@ -35,6 +36,7 @@ mod zone;
 pub use capture::{Capture, CaptureMode, NewTables, TableRules, Verify};
 pub use engines::{Unsupported, is_nifi_identifier};
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
+pub use graph::{TopicKind, TopicOrigin};
 pub use model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
     NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,

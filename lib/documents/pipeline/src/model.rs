@@ -590,10 +590,20 @@ pub struct Watch {
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub slot_max: Option<Size>,
+    /// The number of late or oversized rows that a query's results may lack; absent for only a warning.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost_max: Option<u32>,
 }
 
 impl Default for Watch {
     fn default() -> Self {
-        Self { lag_max: None, lag_for: defaults::lag_for(), freshness: None, age_max: None, slot_max: None }
+        Self {
+            lag_max: None,
+            lag_for: defaults::lag_for(),
+            freshness: None,
+            age_max: None,
+            slot_max: None,
+            lost_max: None,
+        }
     }
 }

@@ -1,13 +1,17 @@
 //! The steps that run a SQL query on Spark, and the settings of all Spark steps.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde::Serialize;
+use serde_json::{Value, json};
 use units::Span;
 use yaml::Field;
 
 use crate::decode::{decode_named_entries, decode_time_unit};
 use crate::engines::Unsupported;
+use crate::graph::TopicKind;
 use crate::model::{Engine, Lake, Pipeline, Sink, TableFormat, TimeUnit};
 use crate::validators;
 
@@ -40,7 +44,8 @@ pub struct QueryInput {
     /// The topic; absent if it has the table's name.
     #[serde(default)]
     pub topic: String,
-    /// The columns and their Spark types, such as `id bigint, amount decimal(12,2)`.
+    /// The columns and their Spark types, such as `id bigint, amount decimal(12,2)`; empty for those that a table's messages name.
+    #[serde(default)]
     pub columns: String,
     /// The event time; null if the query needs none.
     pub time: Option<QueryTime>,
@@ -95,6 +100,52 @@ pub struct Spark {
     /// Whether Spark's installation or image has all jars, so that none is downloaded.
     #[serde(default)]
     pub offline: bool,
+    /// Whether a job serves Spark's web interface, which has no login.
+    #[serde(default, skip_serializing_if = "crate::model::is_default")]
+    pub ui: bool,
+}
+
+static CHANGE_RECORD_COLUMN: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"^\s*`?(record|op|before|after|unchanged|src)`?[\s:]"));
+static ROW_COLUMN: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"(?i)\b(before|after)`?[\s:]+(struct|map|variant|string)"));
+static COUNTING_FUNCTION: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"(?i)\b(sum|try_sum|count|count_if|avg|mean) \("));
+static STATEFUL_WORD: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"(?i)\b(group by|distinct|limit)\b|\b(min|max) \("));
+static SQL_TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+    regex(r#"(?s)--[^\n]*|/\*.*?\*/|('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\w+|[^\s;])"#)
+});
+
+#[expect(clippy::expect_used, reason = "the patterns are constants")]
+fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("a valid pattern")
+}
+
+impl QueryInput {
+    /// Whether its columns are the fields of change records, rather than those of their rows.
+    pub fn reads_change_records(&self) -> bool {
+        ROW_COLUMN.is_match(&self.columns)
+            || !self.columns.is_empty()
+                && self.columns.split(',').all(|column| CHANGE_RECORD_COLUMN.is_match(column))
+    }
+}
+
+impl Query {
+    /// Returns the SQL without its comments and its layout.
+    fn normalized_sql(&self) -> String {
+        let tokens = SQL_TOKEN.captures_iter(&self.sql).filter_map(|token| Some(token.get(1)?.as_str()));
+        tokens.collect::<Vec<_>>().join(" ")
+    }
+
+    pub(crate) fn counts_rows(&self) -> bool {
+        COUNTING_FUNCTION.is_match(&self.normalized_sql())
+    }
+
+    /// Whether its text suggests that a result depends on several rows of a stream. Only Spark's plan tells for certain.
+    pub fn may_keep_state(&self) -> bool {
+        self.from.len() > 1 || self.counts_rows() || STATEFUL_WORD.is_match(&self.normalized_sql())
+    }
 }
 
 impl Spark {
@@ -128,6 +179,7 @@ pub(crate) fn decode_spark(field: &Field) -> Option<Spark> {
             Spark::parse_version(&f.text()?).map_err(|reason| f.report(reason)).ok()
         }),
         offline: keys.optional_or("offline", false, Field::boolean),
+        ui: keys.optional_or("ui", false, Field::boolean),
     };
     keys.finish();
     Some(spark)
@@ -167,7 +219,7 @@ fn decode_input(name: &str, field: &Field) -> Option<QueryInput> {
     let mut keys = field.mapping()?;
     let input = QueryInput {
         topic: keys.optional_or("topic", name.to_owned(), validators::topic),
-        columns: keys.required("columns", Field::text).unwrap_or_default(),
+        columns: keys.optional_or("columns", String::new(), Field::text),
         time: keys.optional("time", decode_time),
     };
     keys.finish();
@@ -215,6 +267,53 @@ impl Pipeline {
             }
             _ => None,
         })
+    }
+
+    /// Returns the keys on which a query's state and results depend. Their hash is stored, so the form must not change.
+    pub fn query_definition(&self, query: &Query) -> BTreeMap<String, Value> {
+        let input = |input: &QueryInput| {
+            json!([input.topic, input.time.as_ref().map(|time| (&time.field, time.unit))])
+        };
+        let settings = [
+            ("sql", json!(query.normalized_sql())),
+            ("from", query.from.iter().map(|(name, it)| json!([name, input(it)])).collect()),
+            (
+                "lookups",
+                query
+                    .lookups
+                    .iter()
+                    .map(|(name, it)| json!([name, it.database, it.lake, it.table]))
+                    .collect(),
+            ),
+            ("emit", json!(query.emit)),
+            ("to", json!([query.to, self.topics.get(&query.to).map(|topic| &topic.key)])),
+        ];
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+    }
+
+    /// Returns why a query cannot replace its results in their topic, as a rebuild and a query over tables do.
+    pub fn why_results_are_not_replaceable(&self, query: &Query) -> Option<String> {
+        let writers = self.topic_steps().iter().filter(|step| *step.to == query.to).count()
+            + self.sources.iter().filter(|source| source.to == query.to).count();
+        if writers > 1 {
+            return Some(format!("other steps also write {}", query.to));
+        }
+        let has_key = self.topics.get(&query.to).is_some_and(|topic| !topic.key.is_empty());
+        (!has_key).then(|| format!("{} has no `key` by which a result is replaced or deleted", query.to))
+    }
+
+    /// Reports the inputs whose columns are not known. This needs a graph without cycles.
+    pub(crate) fn missing_columns(&self) -> Vec<Unsupported> {
+        let mut problems = Vec::new();
+        for (index, query) in self.queries.iter().enumerate() {
+            for (name, input) in query.from.iter().filter(|(_, input)| input.columns.is_empty()) {
+                if !self.is_captured(&input.topic) && self.topic_kind(&input.topic) != TopicKind::Results {
+                    let reason = "missing: only a table that a capture names, and a query over one, bring their columns";
+                    problems.push((format!("queries[{index}].from.{name}.columns"), reason.to_owned()));
+                }
+            }
+        }
+        problems
     }
 
     pub(crate) fn query_problems(&self, index: usize, query: &Query) -> Vec<Unsupported> {

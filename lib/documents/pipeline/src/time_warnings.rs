@@ -1,7 +1,7 @@
 //! Finds steps whose input is not ordered or partitioned as they need it.
 
-use crate::model::{Emit, Engine, Pipeline, Windows};
-use crate::query::QueryEmit;
+use crate::graph::TopicKind;
+use crate::model::{Engine, Pipeline, Windows};
 use crate::topic_step::TopicStep;
 use crate::warnings::Warning;
 
@@ -55,10 +55,11 @@ impl Pipeline {
         let writers: Vec<_> = steps.iter().filter(|step| step.to == self.origin_of(topic)).collect();
         let (writer, name) =
             (writers.first().filter(|_| is_timed_query || reader.windows.is_some())?, reader.name);
-        let has_revisions =
-            writer.windows.is_some_and(|step| step.emit != Emit::Final && step.time.lateness.ms > 0)
-                || query(writer).is_some_and(|query| query.emit == QueryEmit::Update);
-        if has_revisions {
+        let kind = self.topic_kind(topic);
+        if kind == TopicKind::Results {
+            let problem = format!("{name} takes each revision of a result of {} for a new row", writer.name);
+            reader.windows.map(|_| (problem, "use a query"))
+        } else if kind == TopicKind::Revisions {
             Some((
                 format!("{name} takes each revision of a result of {} for a new row", writer.name),
                 "give that step emit: final",

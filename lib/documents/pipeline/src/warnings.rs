@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::expressions::{Aggregate, Function};
+use crate::graph::TopicKind;
 use crate::model::{LoadMode, Mode, Pipeline, Sink, Windows};
 
 /// A valid setting that will probably not give the intended result.
@@ -38,7 +39,65 @@ impl Pipeline {
                 })
             })
             .chain(self.time_warnings())
+            .chain(self.repeated_row_warnings())
+            .chain(self.sinks.iter().filter_map(|sink| self.lost_delete_warning(sink)))
             .collect()
+    }
+
+    /// Warns about the queries that add up rows of which their topic has several versions.
+    fn repeated_row_warnings(&self) -> impl Iterator<Item = Warning> {
+        let queries = self.queries.iter().filter(|query| query.counts_rows());
+        let inputs = queries.flat_map(|query| query.from.values().map(move |input| (query, input)));
+        inputs.filter_map(|(query, input)| {
+            let origin = self.topic_origin(&input.topic)?;
+            let (repeated, hint) = match origin.kind {
+                TopicKind::EditedRows => {
+                    ("a row again after each edit", "if its rows are edited, read the table from a capture")
+                }
+                TopicKind::Snapshots => ("all rows again in each run", "read the table from a capture"),
+                // With a time, another warning says so.
+                TopicKind::Revisions if input.time.is_none() => {
+                    ("each revision of a result", "give that step emit: final")
+                }
+                _ => return None,
+            };
+            Some(Warning {
+                path: origin.path,
+                message: format!("{} writes {repeated}, and {} counts all of them", origin.step, query.name),
+                hint: hint.to_owned(),
+                steps: vec![query.name.clone()],
+            })
+        })
+    }
+
+    /// Warns about a sink that cannot replace and delete the results of a query over tables.
+    fn lost_delete_warning(&self, sink: &Sink) -> Option<Warning> {
+        let (topics, key) = match sink {
+            Sink::Lake(lake) if lake.format == crate::TableFormat::Iceberg => (&lake.from[..], &lake.key[..]),
+            Sink::Lake(lake) => (&lake.from[..], &[][..]),
+            Sink::Warehouse(warehouse) => {
+                let lake = self.sinks.iter().find(|sink| sink.name() == warehouse.from)?;
+                (warehouse.topic.as_ref().map_or(lake.topics(), std::slice::from_ref), &[][..])
+            }
+            Sink::Nosql(_) => return None,
+        };
+        topics.iter().find_map(|topic| {
+            let origin = self.topic_origin(topic).filter(|origin| origin.kind == TopicKind::Results)?;
+            let wanted = &self.topics.get(self.origin_of(topic))?.key;
+            (key != wanted).then(|| Warning {
+                path: origin.path,
+                message: format!(
+                    "{} revises and deletes its results, but {} cannot apply that",
+                    origin.step,
+                    sink.name()
+                ),
+                hint: format!(
+                    "store them in a lake with format: iceberg and key: [{}], or in a key-value store",
+                    wanted.join(", ")
+                ),
+                steps: vec![sink.name().to_owned()],
+            })
+        })
     }
 
     /// Returns the steps that count a topic's rows, directly or downstream of other steps.
@@ -46,6 +105,8 @@ impl Pipeline {
         let (mut visited_topics, mut steps) = (BTreeSet::from([topic]), Vec::new());
         let mut pending_topics = vec![topic];
         while let Some(topic) = pending_topics.pop() {
+            let outputs = self.transforms.iter().filter(|step| step.from == topic).map(|step| &*step.to);
+            pending_topics.extend(outputs.filter(|output| visited_topics.insert(output)));
             for step in self.windows.iter().filter(|step| step.from.iter().any(|from| from == topic)) {
                 if step.counts_rows() && !steps.contains(&&*step.name) {
                     steps.push(&step.name);
@@ -57,7 +118,9 @@ impl Pipeline {
         }
         let loads_topic = |lake: &str, selected: Option<&String>| {
             let lake = self.sinks.iter().find(|sink| sink.name() == lake);
-            lake.is_some_and(|lake| selected.or(lake.topics().first()).is_some_and(|name| name == topic))
+            lake.is_some_and(|lake| {
+                selected.or(lake.topics().first()).is_some_and(|name| self.origin_of(name) == topic)
+            })
         };
         steps.extend(self.sinks.iter().filter_map(|sink| match sink {
             Sink::Warehouse(sink)

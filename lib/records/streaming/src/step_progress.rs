@@ -37,6 +37,9 @@ pub struct RecentRows {
     pub late: u32,
     /// Those that could not be read, or broke a rule.
     pub rejected: u32,
+    /// The late or oversized rows that a query's results may lack. They count until it is rebuilt.
+    #[serde(default, skip_serializing)]
+    pub lost: u32,
 }
 
 impl RecentRows {
@@ -53,9 +56,9 @@ impl RecentRows {
     #[inline]
     pub fn count(&mut self, is_late: bool, is_rejected: bool) {
         if self.rows >= Self::MAX_ROWS {
-            *self = Self { rows: self.rows / 2, late: self.late / 2, rejected: self.rejected / 2 };
+            *self = Self { rows: self.rows / 2, late: self.late / 2, rejected: self.rejected / 2, ..*self };
         }
-        self.add(Self { rows: 1, late: is_late.into(), rejected: is_rejected.into() });
+        self.add(Self { rows: 1, late: is_late.into(), rejected: is_rejected.into(), lost: 0 });
     }
 
     /// Adds the counts of another partition.
@@ -64,5 +67,6 @@ impl RecentRows {
         self.rows = self.rows.saturating_add(other.rows);
         self.late = self.late.saturating_add(other.late);
         self.rejected = self.rejected.saturating_add(other.rejected);
+        self.lost = self.lost.saturating_add(other.lost);
     }
 }

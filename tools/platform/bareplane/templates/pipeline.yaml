@@ -48,4 +48,4 @@ sinks:
 schedule: {cron: "*/5 * * * *"}
 
 # The limits for kafka-lag, and for `bareplane status --pipeline`. `freshness: 1h` also reports a silent source.
-watch: {lag_max: 10000}
+watch: {lag_max: 10000, lost_max: 0}

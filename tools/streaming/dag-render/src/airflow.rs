@@ -6,6 +6,10 @@ use serde_json::{Value, json};
 use crate::pod::Site;
 use crate::steps::{Cadence, Step};
 
+const OUTCOME_TASK: &str = r#"    # Only the last tasks decide whether a run has failed.
+    list(tasks.values()) >> EmptyOperator(task_id="check.outcome", trigger_rule="none_failed")
+"#;
+
 pub(crate) fn render(
     pipeline: &Pipeline,
     steps: &[Step],
@@ -55,6 +59,16 @@ fn code(pipeline: &Pipeline, steps: &[Step], has_pods: bool) -> String {
     if pipeline.schedule.as_ref().is_some_and(|schedule| schedule.every.is_some()) {
         definition = definition.replace(r#"SCHEDULE["cron"]"#, r#"timedelta(seconds=SCHEDULE["every_s"])"#);
     }
+    if steps.iter().any(|step| step.outlasts_failures) {
+        helpers = helpers.replacen(
+            "from airflow.sdk ",
+            "from airflow.providers.standard.operators.empty import EmptyOperator\nfrom airflow.sdk ",
+            1,
+        );
+        definition = definition
+            .replace("task_id=", r#"trigger_rule=step.get("when", "all_success"), task_id="#)
+            + OUTCOME_TASK;
+    }
     helpers + &definition
 }
 
@@ -62,6 +76,9 @@ fn task(step: &Step, site: Option<&Site>) -> Value {
     let mut task = json!({"id": step.id, "programs": step.commands, "ours": !step.retries_any_failure, "after": step.upstream});
     if step.cadence == Cadence::Daily {
         task["daily"] = true.into();
+    }
+    if step.outlasts_failures {
+        task["when"] = "all_done".into();
     }
     if let Some(site) = site {
         let mut pod = site.pod(step, &step.command(), "Never");

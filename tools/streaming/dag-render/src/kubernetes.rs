@@ -19,13 +19,17 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
     for step in steps {
         match step.cadence {
             Cadence::Daily => objects.push(cron_job(site, step)),
+            // The manifest of spark-render runs it, with a Deployment of the same name.
+            _ if site.pipeline.is_spark_step(&step.owner)
+                && site.workload(&step.owner).replicas == Some(0) => {}
             _ if step.id == "check.lag" => objects.extend(exporter(site, step)),
             _ => objects.push(deployment(site, step, &service_pod(site, step))),
         }
     }
     let pipeline = &site.pipeline;
     let has_findings =
-        !(pipeline.captures.is_empty() && pipeline.transforms.is_empty() && pipeline.queries.is_empty());
+        !(pipeline.captures.is_empty() && pipeline.transforms.is_empty() && pipeline.queries.is_empty())
+            || pipeline.captured_sources().next().is_some();
     // The platform's alarms see failed jobs, but not the exporter's metrics.
     if let Some(check) = steps.iter().find(|step| step.id == "check.lag" && has_findings) {
         let mut job = cron_job(

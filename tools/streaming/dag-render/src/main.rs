@@ -28,6 +28,9 @@
 //! 127 fail the task at once. NiFi and Spark tasks are retried after any failure. A task that runs longer than
 //! `timeout` is stopped.
 //!
+//! A lake with several writers, and `check.lag`, also run after a failure. `check.outcome` then fails the run. A lake that has
+//! both the lookups and the results of a query also runs before it, as `lookups.NAME`.
+//!
 //! # One at a time
 //! A task never runs twice at the same time: it locks its state folder, and its programs stop when the worker
 //! dies. If it runs on two machines, the newer run of a source or window replaces the older one.
@@ -39,7 +42,7 @@
 //! # Nothing lost
 //! If a program of a source fails, the next try repeats its rows, and they are in the topic once. The same
 //! holds for key-value stores; to write everything there again, remove the task's `.state` file in the
-//! `--state` folder. A source with `mode: cdc` is not part of the DAG: use a capture, or run it as a service.
+//! `--state` folder. A source with `mode: cdc` is part of the DAG only with `state: kafka`.
 //! Change records are applied by key-value stores, by
 //! warehouses with `mode: merge`, and by Iceberg lakes with a `key`. You get a message if another step reads columns
 //! from them, since its task will fail, or if their topic has several partitions and no key.
@@ -58,7 +61,8 @@
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
 //! that the document names. The file contains no secrets, and importing it needs neither a database nor the
-//! network. Queries and steps with `engine: spark` run the files that spark-render(1) wrote to `--spark`.
+//! network. A Spark step calls spark-render(1) at each start, and has its checkpoint in `--state`. If `--spark` has files of
+//! that step, their checkpoint and options apply instead, and a window runs these files as they are.
 //!
 //! # Pods
 //! With `--image`, each task of the DAG is a pod. The workers then need only Airflow's provider cncf.kubernetes, and the
@@ -148,7 +152,7 @@ struct Args {
     /// State folder on the workers [default: /var/lib/bareplane/PIPELINE]
     #[arg(long, value_name = "DIR")]
     state: Option<String>,
-    /// Folder with the files of spark-render on the workers
+    /// Folder on the workers that may have files of spark-render
     #[arg(long, value_name = "DIR", default_value = "/etc/bareplane/spark")]
     spark: String,
     /// First day of the schedule; with `catchup`, runs missed since then are made up for
@@ -203,9 +207,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if !errors.is_empty() {
         return Err(Error::invalid_all(format!("reading {}", args.pipeline), errors));
     }
-    for source in
-        pipeline.sources.iter().filter(|source| source.mode == Mode::Cdc && args.target == Target::Airflow)
-    {
+    for source in pipeline.sources.iter().filter(|source| {
+        source.mode == Mode::Cdc
+            && source.state == pipeline::StateStore::File
+            && args.target == Target::Airflow
+    }) {
         cli::warn(format!(
             "{} captures changes and never ends, so it cannot be a task; run it as a service",
             source.name
@@ -280,7 +286,13 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
         spark_dir: &args.spark,
     };
     let paths = if site.is_some() { pod::PATHS } else { host_paths };
-    let steps = Planner { pipeline: &pipeline, paths, is_continuous: args.target != Target::Airflow }.build();
+    let steps = Planner {
+        pipeline: &pipeline,
+        paths,
+        is_continuous: args.target != Target::Airflow,
+        has_pods: site.is_some(),
+    }
+    .build();
     Ok(match (args.target, &site) {
         (Target::Airflow, _) => vec![(
             format!("{name}.py"),

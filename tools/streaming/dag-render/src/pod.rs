@@ -218,6 +218,15 @@ impl Site {
                 {"name": "SPARK_SUBMIT", "value": "/opt/spark/bin/spark-submit"},
                 {"name": "SPARK_SUBMIT_OPTS", "value": format!("-Duser.home={state_dir} -Dspark.sql.shuffle.partitions=4")},
             ]);
+            // The JVM and Python need the rest. Spark's default is 1 GiB.
+            let heap_mib = self
+                .workload(&step.owner)
+                .memory
+                .map(|size| (size.bytes >> 20) * 2 / 3)
+                .filter(|mib| *mib > 1024);
+            if let Some((variables, mib)) = main["env"].as_array_mut().zip(heap_mib) {
+                variables.push(json!({"name": "SPARK_DRIVER_MEMORY", "value": format!("{mib}m")}));
+            }
         }
         let volumes = self.volumes(step).into_iter().map(|(name, _, mut source)| {
             source["name"] = name.into();

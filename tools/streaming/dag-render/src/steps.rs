@@ -54,6 +54,8 @@ pub(crate) struct Step {
     pub(crate) cadence: Cadence,
     /// The IDs of the upstream tasks.
     pub(crate) upstream: Vec<String>,
+    /// Whether it also runs after one of them has failed.
+    pub(crate) outlasts_failures: bool,
 }
 
 impl Step {
@@ -94,6 +96,8 @@ pub(crate) struct Planner<'a> {
     pub(crate) paths: WorkerPaths<'a>,
     /// Whether the tasks are services, rather than parts of a DAG.
     pub(crate) is_continuous: bool,
+    /// Whether they run in pods, where another container renders a Spark job.
+    pub(crate) has_pods: bool,
 }
 
 impl Planner<'_> {
@@ -109,6 +113,7 @@ impl Planner<'_> {
                 .filter(|source| source.engine == SourceEngine::Native)
                 .map(|source| self.source_step(source)),
         );
+        steps.extend(self.early_lake_steps());
         steps.extend(self.pipeline.topic_steps().iter().map(|step| self.topic_step(step)));
         steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
         steps.extend(self.pipeline.captures.iter().filter_map(|capture| self.verifier_step(capture)));
@@ -286,11 +291,65 @@ impl Planner<'_> {
         Step { preparations: self.engine_check(name), has_state: true, cadence, ..step }
     }
 
+    /// The job is rendered at each start, so that it is that of the document, as for all other steps.
+    fn spark_command(&self, name: &str) -> Argv {
+        let submit = |dir: &str| {
+            [
+                argv("sh", [&format!("{dir}/{}.{name}.sh", self.pipeline.name)]),
+                self.in_dag(argv("--once", [])),
+            ]
+            .concat()
+        };
+        if self.has_pods {
+            return submit(self.paths.spark_dir);
+        }
+        let (job_dir, checkpoint) =
+            (self.state_file(name, "job"), format!("file:{}/{name}", self.paths.state_dir));
+        let options =
+            argv("--checkpoint", [&checkpoint, "--earlier", self.paths.spark_dir, "--out", &job_dir]);
+        let render = [self.step_command("spark-render", name), options].concat();
+        argv("sh -c", [&format!("{} && exec {}", shell_pipe(&[render]), shell_pipe(&[submit(&job_dir)]))])
+    }
+
+    /// Returns the lakes in which a query looks up rows, each with whether it also stores results.
+    fn lookup_lakes(&self, query: &str) -> BTreeSet<(&String, bool)> {
+        let lookups =
+            self.pipeline.queries.iter().filter(|it| it.name == query).flat_map(|it| it.lookups.values());
+        let lakes = lookups.filter_map(|lookup| self.pipeline.lake_of(lookup));
+        lakes.map(|lake| (&lake.name, lake.from.iter().any(|topic| self.is_result(topic)))).collect()
+    }
+
+    fn is_result(&self, topic: &str) -> bool {
+        self.pipeline.topic_steps().iter().any(|step| step.to == topic)
+    }
+
+    /// A lake that stores results waits for the queries. If they look up rows in it, it also runs before them.
+    fn early_lake_steps(&self) -> Vec<Step> {
+        let lakes: BTreeSet<_> =
+            self.pipeline.queries.iter().flat_map(|query| self.lookup_lakes(&query.name)).collect();
+        let sinks = self
+            .pipeline
+            .sinks
+            .iter()
+            .filter(|sink| !self.is_continuous && lakes.contains(&(&sink.name().to_owned(), true)));
+        let early = |sink: &Sink| {
+            let topics: Vec<_> =
+                sink.topics().iter().filter(|topic| !self.is_result(topic)).cloned().collect();
+            let step = self.sink_steps(sink).pop()?;
+            Some(Step {
+                id: format!("lookups.{}", step.id),
+                upstream: self.writers(&topics),
+                outlasts_failures: false,
+                ..step
+            })
+        };
+        sinks.filter_map(early).collect()
+    }
+
     fn topic_step(&self, TopicStep { name, from, engine, windows, .. }: &TopicStep) -> Step {
         let (group, is_spark) = (format!("{}.{name}", self.pipeline.name), *engine == Engine::Spark);
         let command = if is_spark {
-            [argv("sh", [&format!("{}/{group}.sh", self.paths.spark_dir)]), self.in_dag(argv("--once", []))]
-                .concat()
+            self.spark_command(name)
         } else if let Some(windows) = windows {
             // Without `--txn-id`, each replica chooses its own.
             [
@@ -303,17 +362,9 @@ impl Planner<'_> {
             [self.step_command("record-clean --kafka", name), self.in_dag(argv("--until end", []))].concat()
         };
         let mut upstream = self.writers(&from.iter().copied().cloned().collect::<Vec<_>>());
-        let query = self.pipeline.queries.iter().filter(|query| query.name == **name);
-        let lakes =
-            query.flat_map(|query| query.lookups.values()).filter_map(|lookup| self.pipeline.lake_of(lookup));
-        // A lake that stores results may depend on this query.
-        let is_result = |topic| self.pipeline.topic_steps().iter().any(|step| step.to == topic);
-        upstream.extend(
-            lakes
-                .filter(|lake| !lake.from.iter().any(is_result))
-                .map(|lake| lake.name.clone())
-                .collect::<BTreeSet<_>>(),
-        );
+        for (lake, has_results) in self.lookup_lakes(name) {
+            upstream.push(if has_results { format!("lookups.{lake}") } else { lake.clone() });
+        }
         let step = new_step(name, name, command, upstream);
         Step {
             preparations: windows.map(|_| self.engine_check(name)).unwrap_or_default(),
@@ -360,9 +411,12 @@ impl Planner<'_> {
                     self.in_dag(argv("--until end", [])),
                     self.reject_option(name, lake.reject),
                 ];
+                let upstream = self.writers(&lake.from);
+                // A database that is down holds back only its own topics.
                 vec![Step {
                     has_state: lake.reject,
-                    ..new_step(name, name, command.concat(), self.writers(&lake.from))
+                    outlasts_failures: upstream.len() > 1,
+                    ..new_step(name, name, command.concat(), upstream)
                 }]
             }
             Sink::Nosql(nosql) => {
@@ -398,8 +452,11 @@ impl Planner<'_> {
             self.command("kafka-lag"),
             leaves.map(|step| step.id.clone()).collect(),
         );
-        (is_wanted && !(windows.is_empty() && sinks.is_empty()) || is_required)
-            .then_some(Step { cadence: Cadence::Every(MINUTE), ..step })
+        (is_wanted && !(windows.is_empty() && sinks.is_empty()) || is_required).then_some(Step {
+            cadence: Cadence::Every(MINUTE),
+            outlasts_failures: true,
+            ..step
+        })
     }
 
     /// Adds a lake's check, expiry and compaction. In a DAG, no row expires before the warehouses have it.
@@ -452,7 +509,13 @@ mod tests {
     const PATHS: WorkerPaths = WorkerPaths { document: "/p.yaml", state_dir: "/s", spark_dir: "/j" };
 
     fn steps_of(text: &str) -> Vec<Step> {
-        Planner { pipeline: &pipeline::parse(text).unwrap(), paths: PATHS, is_continuous: false }.build()
+        Planner {
+            pipeline: &pipeline::parse(text).unwrap(),
+            paths: PATHS,
+            is_continuous: false,
+            has_pods: false,
+        }
+        .build()
     }
 
     fn find_step<'a>(steps: &'a [Step], id: &str) -> &'a Step {
@@ -490,7 +553,10 @@ mod tests {
         let snapshot = steps_of(&EXAMPLE.replacen("visits, mode: incremental, cursor: [id]", "visits", 1));
         let snapshot = find_step(&snapshot, "b-visits").commands[0].join(" ");
         assert_eq!(snapshot, "db-extract --pipeline /p.yaml --step b-visits");
-        assert_eq!(commands_of("w-minutes"), ["sh /j/shop.w-minutes.sh --once"]);
+        assert!(
+            commands_of("w-minutes")[0]
+                .ends_with("--out /s/w-minutes.job && exec sh /s/w-minutes.job/shop.w-minutes.sh --once")
+        );
         assert!(find_step(&steps, "w-minutes").retries_any_failure);
     }
 

@@ -49,6 +49,9 @@
 //! transform that has dropped more than half of its recent rows of a topic: about the last thousand of each partition,
 //! and at least ten. They end when good rows prevail again.
 //!
+//! `rows-lost` names a query from its first late or oversized row until it is rebuilt. It is a warning, and fails above
+//! `watch.lost_max`.
+//!
 //! # Captures
 //!
 //! For the captures of a pipeline, their sinks, and sources with `state: kafka`, it also prints findings, each with its remedy. One that fails gives
@@ -221,10 +224,12 @@ fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQue
             .flat_map(|window| &window.from)
             .chain(document.sinks.iter().flat_map(Sink::topics));
         let is_result = |topic: &String| {
-            document
-                .windows
-                .iter()
-                .any(|window| window.to == *topic || window.time.late.as_ref() == Some(topic))
+            let topic = document.origin_of(topic);
+            document.queries.iter().any(|query| query.to == topic)
+                || document
+                    .windows
+                    .iter()
+                    .any(|window| window.to == topic || window.time.late.as_deref() == Some(topic))
         };
         query.fresh_topics = inputs.filter(|topic| !is_result(topic)).cloned().collect();
     }
@@ -289,8 +294,11 @@ impl Monitor {
             records.iter().filter(|_| self.exporter.is_none()).try_for_each(|record| out.emit(record))?;
             out.flush()?;
             let mut findings = self.capture_findings(connection, records)?;
-            findings
-                .extend(dropped_rows::findings(&measurement.outcomes).filter(|_| self.captures.is_some()));
+            if let Some(captures) = &self.captures {
+                findings.extend(dropped_rows::findings(&measurement.outcomes));
+                findings
+                    .extend(dropped_rows::losses(&measurement.outcomes, captures.pipeline.watch.lost_max));
+            }
             out.emit_findings(findings.iter().filter(|_| self.exporter.is_none()))?;
             let mut alarms = evaluate::data_loss_warnings(records);
             alarms.extend(findings.iter().filter(|finding| finding.is_failing()).map(captures::summary));

@@ -34,6 +34,8 @@ pub(crate) struct Engines {
     steps: BTreeMap<String, StepEngine>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) windows: crate::windows::Definitions,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) queries: crate::windows::Definitions,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +51,7 @@ pub(crate) struct Comparison {
     pub(crate) desired: Engines,
     pub(crate) refusals: Vec<Finding>,
     pub(crate) unrecorded: Vec<Finding>,
-    pub(crate) changed_windows: Vec<Finding>,
+    pub(crate) edits: Vec<Finding>,
 }
 
 pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster) -> cli::Result<Comparison> {
@@ -97,8 +99,25 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
                 .push(RECORD_RULE.finding(name, if engine == "spark" { Status::Warn } else { Status::Fail }));
         }
     }
-    (comparison.changed_windows, comparison.desired.windows) =
+    (comparison.edits, comparison.desired.windows) =
         crate::windows::compare(pipeline, &recorded.windows, cluster)?;
+    let (edits, queries) = crate::queries::compare(pipeline, &recorded.queries, cluster)?;
+    comparison.edits.extend(edits);
+    comparison.desired.queries = queries;
+    // A query cannot continue a window either, nor the reverse.
+    let as_queries =
+        pipeline.queries.iter().map(|step| (&step.name, &step.to, &recorded.windows, ["window", "query"]));
+    let as_windows =
+        pipeline.windows.iter().map(|step| (&step.name, &step.to, &recorded.queries, ["query", "window"]));
+    for (name, topic, earlier, [old, new]) in as_queries.chain(as_windows) {
+        if earlier.get(name).is_some_and(|step| step.topic == *topic)
+            && was_written(cluster, topic).context(format!("reading topic {topic}"))?
+        {
+            let mut finding = CHANGE_RULE.pass_if(name, false);
+            finding.current(format!("a {old}, with messages in {topic}")).want(format!("a {new}"));
+            comparison.refusals.push(finding);
+        }
+    }
     Ok(comparison)
 }
 

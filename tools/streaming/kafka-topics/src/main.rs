@@ -67,6 +67,15 @@
 //! they change, or if a step with other settings takes over its topic. `plan` also warns about settings that distort
 //! results, such as a `dedupe` key by which the topic is not partitioned.
 //!
+//! # Queries
+//!
+//! The finding `query-change` tells what an edit of a query's SQL, inputs or output means. Over tables it takes effect for
+//! all results, and in a filter for new rows. A query that aggregates or joins streams needs `rebuild`, and fails until then.
+//!
+//! Its job then reads all input again, while readers keep the old results. Once it has caught up, it writes the new ones,
+//! and a tombstone for each key that is gone. So the topic needs a `key`, unless it is new. `rebuild` refuses if input has
+//! expired. `apply --adopt` instead lets each query continue its old state, as after a repair that changes no result.
+//!
 //! # Undo
 //!
 //! It restores settings, unless someone has changed them since (`changed_since`), deletes topics that the
@@ -98,6 +107,7 @@ mod ledger;
 mod observe;
 mod ownership;
 mod plan;
+mod queries;
 mod reconciler;
 mod windows;
 
@@ -140,6 +150,14 @@ enum Command {
         #[command(flatten)]
         may: Permissions,
     },
+    /// Have a query compute its results again
+    Rebuild {
+        #[command(flatten)]
+        job: CommonArgs,
+        /// Name of the query
+        #[arg(long, value_name = "NAME")]
+        step: String,
+    },
     /// Revert the last apply
     Undo(CommonArgs),
 }
@@ -162,6 +180,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Check { job, step } => Reconciler::open(job)?.check(step.as_deref(), out),
         Command::Plan { job, may } => Reconciler::open(job)?.plan(*may, out),
         Command::Apply { job, may } => Reconciler::open(job)?.apply(*may, out),
+        Command::Rebuild { job, step } => Reconciler::open(job)?.rebuild(step),
         Command::Undo(job) => Reconciler::open(job)?.undo(out),
     }
 }

@@ -469,7 +469,6 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
 }
 
 /// Returns a pass or fail finding for each check of each topic.
-#[expect(clippy::too_many_lines, reason = "reports each check in turn")]
 pub(crate) fn findings(
     desired: &BTreeMap<String, TopicSpec>,
     state: &ClusterState,
@@ -571,16 +570,6 @@ pub(crate) fn findings(
                 );
             }
         }
-    }
-    for topic in &plan.left_over_topics {
-        report(
-            topic,
-            "left-over",
-            Some("there".to_owned()),
-            None,
-            "no longer in the document",
-            Some("kafka-topics apply --prune"),
-        );
     }
     findings
 }

@@ -12,7 +12,7 @@ use records::{Finding, Rule, Severity, Status};
 use crate::ledger::{self, Ledger, Writer};
 use crate::ownership::{self, Claims};
 use crate::plan::{self, ClusterState, Permissions, Plan, Refusal, TopicChange, TopicSpec};
-use crate::{CommonArgs, engines, observe};
+use crate::{CommonArgs, engines, observe, queries};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
 const IMPOSSIBLE_CHANGE_RULE: Rule =
@@ -114,8 +114,7 @@ impl Reconciler {
     pub(crate) fn check(&self, step: Option<&str>, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
-        let engine_findings =
-            engines.refusals.into_iter().chain(engines.unrecorded).chain(engines.changed_windows);
+        let engine_findings = engines.refusals.into_iter().chain(engines.unrecorded).chain(engines.edits);
         if let Some(step) = step {
             let Pipeline { sources, windows, .. } = &self.pipeline;
             if !sources.iter().any(|source| source.name == step)
@@ -127,7 +126,27 @@ impl Reconciler {
         }
         let (desired_topics, state) = self.observe_with_partitioners(&ledger)?;
         let plan = plan::plan(&desired_topics, &state, Permissions::default());
-        out.emit_findings(plan::findings(&desired_topics, &state, &plan).into_iter().chain(engine_findings))
+        let findings = plan::findings(&desired_topics, &state, &plan);
+        out.emit_findings(
+            findings
+                .into_iter()
+                .chain(left_over_findings(&plan, Permissions::default()))
+                .chain(engine_findings),
+        )
+    }
+
+    pub(crate) fn rebuild(&self, step: &str) -> cli::Result {
+        let query = self.pipeline.queries.iter().find(|query| query.name == step).ok_or_else(|| {
+            Error::invalid("reading --step", format!("no query named {step}"))
+                .hint("a window needs a new name and a new topic; db-capture resnapshot reads a table again")
+        })?;
+        queries::check_rebuild(&self.pipeline, query, &self.cluster)?;
+        queries::request(&self.pipeline, query, &self.connection, now_ms(), false)?;
+        let mut engines = self.read_ledger()?.engines;
+        engines.queries.extend(queries::definitions(&self.pipeline).remove_entry(step));
+        self.open_writer()?.write_engines(&engines)?;
+        cli::info("requested; the job does it once it runs with this document, if that is within a week");
+        Ok(Answer::Yes)
     }
 
     pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
@@ -141,8 +160,10 @@ impl Reconciler {
         report_refusals("planning", &plan.refusals, out)?;
         out.emit_findings(left_over_findings(&plan, permissions))?;
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
-        out.emit_findings(&engines.changed_windows)?;
-        for pipeline::Warning { path, message, hint, .. } in self.pipeline.warnings() {
+        out.emit_findings(&engines.edits)?;
+        for pipeline::Warning { path, message, hint, .. } in
+            self.pipeline.warnings().into_iter().chain(self.pipeline.change_conflicts())
+        {
             cli::warn_with_hint(format!("{path}: {message}"), hint);
         }
         let unrecorded = engines.unrecorded.iter().filter(|_| plan.changes.is_empty());
@@ -159,12 +180,21 @@ impl Reconciler {
         let mut engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
         if permissions.adopt {
             engines.desired.windows = crate::windows::definitions(&self.pipeline);
+            engines.desired.queries = queries::definitions(&self.pipeline);
         } else {
-            out.emit_findings(&engines.changed_windows)?;
+            out.emit_findings(&engines.edits)?;
         }
         let engine_answer = out.emit_findings(engines.refusals.iter().filter(|_| !permissions.adopt))?;
         if report_refusals("applying", &plan.refusals, out)? == Answer::No || engine_answer == Answer::No {
             return Ok(Answer::No);
+        }
+        for query in self
+            .pipeline
+            .queries
+            .iter()
+            .filter(|query| permissions.adopt && state.topics.contains_key(&query.to))
+        {
+            queries::request(&self.pipeline, query, &self.connection, now_ms(), true)?;
         }
         if engines.desired != ledger.engines {
             self.open_writer()?.write_engines(&engines.desired)?;

@@ -29,9 +29,9 @@ pub(crate) type Definitions = BTreeMap<String, Definition>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Definition {
     /// The topic that the step writes.
-    topic: String,
+    pub(crate) topic: String,
     /// The keys of the document on which its state depends.
-    settings: BTreeMap<String, Value>,
+    pub(crate) settings: BTreeMap<String, Value>,
 }
 
 impl Definition {
@@ -60,7 +60,7 @@ impl Definition {
     }
 
     /// Describes the settings that are different in `other`.
-    fn differences(&self, other: &Self) -> String {
+    pub(crate) fn differences(&self, other: &Self) -> String {
         let changed = self
             .settings
             .iter()

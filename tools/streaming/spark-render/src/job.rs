@@ -9,6 +9,13 @@ use serde_json::{Value, json};
 use crate::libraries::Library;
 
 /// The code that takes the place of the templates' import of it, so that a job is one file.
+/// They become one file, so each follows those that it imports.
+const QUERY_MODULES: [&str; 4] = [
+    include_str!("../templates/rows.py"),
+    include_str!("../templates/stores.py"),
+    include_str!("../templates/tables.py"),
+    include_str!("../templates/query.py"),
+];
 const COMMON_CODE: &str = include_str!("../templates/common.py");
 
 #[derive(Default)]
@@ -31,6 +38,9 @@ impl Job {
         config["brokers"] = kafka.map_or(String::new(), |kafka| kafka.brokers.join(",")).into();
         config["security"] = kafka.and_then(|kafka| kafka.security.as_ref()).map(ToString::to_string).into();
         config["config"] = json!(kafka.map(|kafka| &kafka.config));
+        if document.spark.ui {
+            config["ui"] = true.into();
+        }
         if let Some(login) = kafka.and_then(|kafka| kafka.login.as_ref()) {
             config["password"] = login.password.to_string().into();
             for (name, value) in login.settings() {
@@ -82,16 +92,17 @@ impl Job {
         let (title, template) = if self.config["sql"].is_null() {
             (
                 format!("Windows of event time: {name}, as stream-agg(1) computes them"),
-                include_str!("../templates/job.py"),
+                include_str!("../templates/job.py").to_owned(),
             )
         } else {
-            (
-                format!("The query {name}, for Spark Structured Streaming"),
-                include_str!("../templates/query.py"),
-            )
+            (format!("The query {name}, for Spark Structured Streaming"), QUERY_MODULES.join("\n\n"))
         };
-        let code: String =
-            template.split_inclusive('\n').filter(|line| !line.starts_with("from common import ")).collect();
+        let imports_module = |line: &str| {
+            ["common", "rows", "stores", "tables"]
+                .iter()
+                .any(|name| line.starts_with(&format!("from {name} import ")))
+        };
+        let code: String = template.split_inclusive('\n').filter(|line| !imports_module(line)).collect();
         format!(
             "#!/usr/bin/env python3\n\"\"\"{title}.\n\n\
              Rendered by spark-render: change the document, not this file. What the document says stands in\n\

@@ -66,10 +66,28 @@
 //! topic and its sinks a key.
 //!
 //! A message that does not fit `columns` goes to TOPIC.reject. So does one without a valid time, or more than a day
-//! ahead of the clock, since it would move the watermark. Late rows follow Spark's own rule: they are dropped, and only
-//! counted for kafka-lag(1). An error in an expression ends the job at that row each time; use `try_cast` and
-//! `try_divide`. Spark cannot continue a checkpoint after a change of the inputs, keys or aggregates: give the step a
-//! new name.
+//! ahead of the clock, since it would move the watermark. In another column of the type timestamp, a number counts seconds,
+//! unless it is too large for that; then it has the `unit` of `time`. An error in an expression ends the job at that row
+//! each time; use `try_cast` and `try_divide`.
+//!
+//! Late rows follow Spark's own rule: one watermark for all partitions, so a partition that lags by more loses rows. If a
+//! batch drops any, all its rows behind the watermark go to TOPIC.reject. So does the start of a result that is too large
+//! for its topic. kafka-lag(1) reports both as `rows-lost`. After a restart, the watermark of a join moves only once each
+//! input has had new rows.
+//!
+//! The checkpoint has a fingerprint of the query. After an edit, one that keeps state fails until `kafka-topics rebuild`.
+//! Comments, layout, `columns` and the length of a watermark are no part of it.
+//!
+//! # Queries over tables
+//! If an input is a table that a capture names in `tables` or `rules`, the results equal the same SQL on the database. Its
+//! `columns` may be left out. The checkpoint has the current rows of each input, and all rows of a topic of events. After
+//! each change the SQL runs on them as a batch, so it may be any SELECT, and an edit takes effect for all results.
+//!
+//! A result that is new or different is written, with its types in the header `bareplane.columns`. One that is gone gets a
+//! tombstone. So the topic needs a `key` that identifies a result, and no other writer. Another query reads it as a table.
+//!
+//! A round takes time in proportion to all rows, not to the changes. The results stay as they are during a snapshot, and while
+//! a row does not fit `columns`. If messages of a table had expired before the first run, it needs `db-capture resnapshot`.
 //!
 //! # Checking
 //! `--check-run FILE` computes the rows of a file with Spark, on this machine, and with stream-agg. It prints
@@ -122,7 +140,7 @@ mod query_check;
 mod render;
 mod step;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
@@ -152,6 +170,9 @@ struct Args {
     /// Write all files to DIR
     #[arg(long, value_name = "DIR", conflicts_with_all = ["file", "json"])]
     out: Option<PathBuf>,
+    /// With --out: keep the options of an earlier call that wrote to DIR, if there was one
+    #[arg(long, value_name = "DIR", requires = "out")]
+    earlier: Option<PathBuf>,
     /// Print all files as records
     #[arg(long, conflicts_with = "file")]
     json: bool,
@@ -315,10 +336,32 @@ fn name_requirements(pods @ PodBuilder { name, job, .. }: &PodBuilder) {
     }
 }
 
+/// Takes the submit script from `earlier`. So it does with the job of a window, which has options too.
+fn copy_earlier_files(job: &Job, earlier: &Path, dir: &Path) -> cli::Result<()> {
+    for extension in ["sh", "py"] {
+        let name = format!("{}.{extension}", job.name);
+        let (source, target) = (earlier.join(&name), dir.join(&name));
+        let content = if extension == "py" && !job.config["sql"].is_null() {
+            job.python().into_bytes()
+        } else {
+            std::fs::read(&source).context(format!("reading {}", source.display()))?
+        };
+        let context = format!("writing {}", target.display());
+        std::fs::create_dir_all(dir).context(&context)?;
+        files::replace(&target, &content, &Attributes::mode(0o755)).context(context)?;
+    }
+    Ok(())
+}
+
 fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &mut Out) -> cli::Result {
     pipeline_options::warn_of_relative_paths(&args.pipeline, document.clone(), &job.python());
     let (default_checkpoint, default_image) =
         (format!("file:/var/lib/bareplane/{}", job.name), document.spark.image());
+    if let Some((earlier, dir)) = args.earlier.as_ref().zip(args.out.as_ref())
+        && earlier.join(format!("{}.sh", job.name)).exists()
+    {
+        return copy_earlier_files(&job, earlier, dir).map(|()| Answer::Yes);
+    }
     let had_s3_library = job.libraries.contains(&Library::S3);
     job.libraries.extend(args.checkpoint.as_ref().filter(|url| url.starts_with("s3a:")).map(|_| Library::S3));
     let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;

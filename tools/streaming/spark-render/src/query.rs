@@ -1,25 +1,53 @@
 //! Converts a query into the configuration of a Spark job.
 
 use database::{Environment, Url, jdbc};
-use pipeline::{Database, Lake, Pipeline, Query, QueryEmit, SecretRef};
+use pipeline::{Database, Lake, Pipeline, Query, QueryEmit, SecretRef, TopicKind};
 use serde_json::{Value, json};
 
 use crate::job::Job;
 use crate::libraries::Library;
 
 pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
+    let reads_tables = document.reads_tables(query);
+    if let Some(conflict) =
+        document.change_conflicts().iter().find(|conflict| conflict.steps.contains(&query.name))
+    {
+        return Err(format!("{}; {}", conflict.message, conflict.hint));
+    } else if let Some(reason) = document.why_results_are_not_replaceable(query).filter(|_| reads_tables) {
+        return Err(format!("{} reads a table that changes, but {reason}", query.name));
+    }
+    let mode = match query.emit {
+        _ if reads_tables => "table",
+        QueryEmit::Update => "update",
+        QueryEmit::Final => "append",
+    };
     let mut config = json!({
         "pipeline": document.name,
         "name": query.name,
         "from": query.from,
         "lookups": {},
         "sql": query.sql.trim_end().trim_end_matches(';'),
-        "mode": if query.emit == QueryEmit::Update { "update" } else { "append" },
+        "mode": mode,
+        "definition": pipeline_options::query_fingerprint(document, query),
         "to": query.to,
         "key": document.topics[&query.to].key,
     });
     for (name, time) in query.from.iter().filter_map(|(name, input)| Some((name, input.time.as_ref()?))) {
         config["from"][name]["time"]["watermark"] = time.watermark.ms.into();
+    }
+    for (name, input) in &query.from {
+        let settings = &mut config["from"][name];
+        settings["is_foreign"] = document.topic_origin(&input.topic).is_none().into();
+        settings["kind"] = match document.topic_kind(&input.topic) {
+            TopicKind::Changes if !input.reads_change_records() => "changes",
+            TopicKind::Results => "results",
+            _ => "events",
+        }
+        .into();
+        // A table's rows count whenever they arrive.
+        if settings["kind"] != "events" {
+            settings["time"] = Value::Null;
+        }
     }
     let mut job = Job::new(document, &query.name, config);
     for (name, lookup) in &query.lookups {

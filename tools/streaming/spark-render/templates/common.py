@@ -17,7 +17,7 @@ SECRET_OPTIONS = "(?i)keystore|jaas|credential"
 
 
 def start_session(settings: dict[str, str]) -> SparkSession:
-    settings = {"spark.sql.session.timeZone": "UTC", **settings}
+    settings = {"spark.sql.session.timeZone": "UTC", "spark.ui.enabled": str(STEP.get("ui", False)).lower(), **settings}
     spark = SparkSession.builder.appName(NAME).config(map=settings).getOrCreate()
     if endpoint := os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL"):
         use_endpoint(spark, endpoint)
@@ -132,9 +132,10 @@ def kafka_options(brokers: str) -> dict[str, str]:
 
 
 def add_recent(recent: dict[str, int], batch: dict[str, int]) -> dict[str, int]:
-    """Adds the counts of a batch, and scales the sums down to about the last thousand rows."""
+    """Adds the counts of a batch, and scales the sums down to about the last thousand rows. Lost rows count until a rebuild."""
     sums = {name: recent.get(name, 0) + batch.get(name, 0) for name in ("rows", "late", "rejected")}
-    return {name: count * RECENT_ROWS // max(sums["rows"], RECENT_ROWS) for name, count in sums.items()}
+    lost = batch.get("lost", 0) + (0 if batch.get("forgets_lost") else recent.get("lost", 0))
+    return {name: count * RECENT_ROWS // max(sums["rows"], RECENT_ROWS) for name, count in sums.items()} | ({"lost": lost} if lost else {})
 
 
 def publish_offsets(spark: SparkSession, options: dict[str, str], ends: dict[str, dict[str, int]], counts: dict[str, dict[str, int]]) -> None:

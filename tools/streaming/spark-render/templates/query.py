@@ -1,143 +1,90 @@
 import argparse
 import json
-import os
 import re
 import tempfile
 import time
 from collections import Counter, defaultdict
-from functools import reduce
-from typing import Any, Callable
+from functools import partial, reduce
+from typing import Any
 
-from common import DAY_US, NAME, kafka_options, password_of, publish_offsets, start_local_session, start_session, stop_local_session
+from common import NAME, kafka_options, publish_offsets, start_local_session, start_session, stop_local_session
 from pyspark.errors import PySparkException
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as f
-from pyspark.sql import types as t
 from pyspark.sql.streaming import DataStreamWriter, StreamingQuery
+from rows import Reader, Refusal, address, as_messages, as_rejects, columns_of, parse, quote, read_lookup, run_sql
+from stores import MAX_BATCH_MESSAGES, Checkpoint, Topics
+from tables import TableQuery
+
+# Streams: a query over events.
 
 SETTINGS = {
     "spark.sql.variable.substitute": "false",
     # A time that Spark 2 would have read is rejected, instead of ending the job.
     "spark.sql.legacy.timeParserPolicy": "CORRECTED",
 }
-JSON_OPTIONS = {"ignoreNullFields": "false", "timestampFormat": "yyyy-MM-dd'T'HH:mm:ss.SSSSSSXXX",
-                "timestampNTZFormat": "yyyy-MM-dd'T'HH:mm:ss.SSSSSS"}
-MICROS = {"s": 1_000_000, "ms": 1000, "us": 1}
-MALFORMED = "_bareplane_malformed"
-MAX_REJECT_BYTES = 1_000_000
 BATCH_SECONDS = 10
 RENEWAL_SECONDS = 3600
-Reader = Callable[[str], DataFrame]
+EARLIEST = -2
+OUTPUT = "_bareplane_output"
+FIRST_TOPIC = next(iter(STEP["from"].values()))["topic"]
+STATEFUL_OPERATOR = re.compile(r"Aggregate|Deduplicate.*|Distinct|GlobalLimit|Intersect|Join")
 
 
-class Refusal(Exception):
-    """The key of the step that cannot run, and the reason."""
-
-
-def quote(name: str) -> str:
-    return "`" + name.replace("`", "``") + "`"
-
-
-def columns_of(name: str) -> t.StructType:
-    try:
-        schema = t.DataType.fromDDL(STEP["from"][name]["columns"])
-    except PySparkException as error:
-        raise Refusal(f"from.{name}.columns", str(error)) from None
-    if not isinstance(schema, t.StructType):
-        raise Refusal(f"from.{name}.columns", "expected names and types, such as: id bigint, note string")
-    event_time = STEP["from"][name]["time"]
-    if event_time and (event_time["field"], t.TimestampType()) not in [(field.name, field.dataType) for field in schema]:
-        raise Refusal(f"from.{name}.time", f'{event_time["field"]} is no column of the type timestamp')
-    return schema
-
-
-def parse(name: str, read: Reader) -> DataFrame:
-    """The messages of an input, with the columns `row`, and `error` for those that are rejected."""
-    schema, event_time = columns_of(name), STEP["from"][name]["time"]
-    if event_time:
-        # Spark would take any number for seconds.
-        schema[event_time["field"]].dataType = t.StringType()
-    row = f.from_json(f.col("value").cast("string"), schema.add(MALFORMED, "string"), {"columnNameOfCorruptRecord": MALFORMED})
-    # The generator keeps the optimizer from parsing a message again for each column and condition.
-    messages = read(STEP["from"][name]["topic"]).where("value is not null").withColumn("row", f.explode(f.array(row)))
-    error = f.when(f.isnull("row") | f.col("row")[MALFORMED].isNotNull(), "not a JSON object with the types of `columns`")
-    row = f.col("row").dropFields(MALFORMED)
-    if event_time:
-        field, text = event_time["field"], f.col("row")[event_time["field"]]
-        time_us = f.unix_micros(f.when(text.rlike(r"^\d{4}-\d\d-\d\d"), text.try_cast("timestamp")))
-        if event_time["unit"]:
-            time_us = f.coalesce(time_us, (text.try_cast("decimal(24,6)") * MICROS[event_time["unit"]]).try_cast("long"))
-        error = error.when(time_us.isNull() | (time_us < 0), f"{field}: not a time since 1970; a number needs time.unit")
-        # Every row that reaches a query moves its watermark.
-        error = error.when(time_us > f.unix_micros(f.current_timestamp()) + DAY_US, f"{field}: more than a day ahead of the clock")
-        row = row.withField(quote(field), f.timestamp_micros(time_us))
-    return messages.withColumns({"row": row, "error": error})
-
-
-def message_key(results: DataFrame) -> Column:
-    """As kafka-relay writes it: the text of one field, or a JSON list of several."""
-    if missing := [name for name in STEP["key"] if name not in results.columns]:
-        raise Refusal("to", f'the results lack {", ".join(missing)} of the topic\'s key')
-    lists = [f.to_json(f.array(quote(name)), JSON_OPTIONS) for name in STEP["key"]]
-    values = [text.substr(f.lit(2), f.length(text) - 2) for text in lists]
-    if len(values) == 1:
-        return f.when(values[0].startswith('"'), f.get_json_object(lists[0], "$[0]")).otherwise(values[0])
-    return f.concat(f.lit("["), f.concat_ws(",", *values), f.lit("]")) if values else f.lit(None).cast("string")
-
-
-def results_writer(spark: SparkSession, read: Reader, look_up: Reader) -> DataStreamWriter:
+def stream_results(spark: SparkSession, read: Reader, look_up: Reader) -> DataFrame:
+    inputs = {}
     for name, table in STEP["from"].items():
-        rows = parse(name, read).where("error is null").select("row.*")
+        inputs[name] = parse(name, read).where("error is null").select("row.*")
         if table["time"]:
-            rows = rows.withWatermark(quote(table["time"]["field"]), f'{table["time"]["watermark"]} milliseconds')
-        rows.createOrReplaceTempView(quote(name))
-    for name in STEP["lookups"]:
-        look_up(name).createOrReplaceTempView(quote(name))
-    # This refuses all other statements, which `sql` would run at once.
-    spark._jsparkSession.sessionState().sqlParser().parseQuery(STEP["sql"])
-    results = spark.sql(STEP["sql"])
-    if repeated := [name for name, count in Counter(results.columns).items() if count > 1]:
-        raise Refusal("sql", f"two columns are named {repeated[0]}")
-    messages = results.select(message_key(results).alias("key"), f.to_json(f.struct("*"), JSON_OPTIONS).alias("value"))
-    return messages.writeStream.outputMode(STEP["mode"])
+            inputs[name] = inputs[name].withWatermark(quote(table["time"]["field"]), f'{table["time"]["watermark"]} milliseconds')
+    return run_sql(spark, inputs, look_up)
+
+
+def keeps_state(plan: Any) -> bool:
+    """Whether a logical plan combines the rows of streams. A join with a lookup does not."""
+    children = [plan.children().apply(index) for index in range(plan.children().size())]
+    is_stateful = STATEFUL_OPERATOR.fullmatch(plan.nodeName()) and all(child.isStreaming() for child in children)
+    return bool(is_stateful) or any(map(keeps_state, children))
 
 
 def rejected_messages(name: str, read: Reader) -> DataFrame:
-    messages = parse(name, read).observe(name, f.count("*").alias("rows"), f.count("error").alias("rejected"))
-    headers = [f.struct(f.lit(key).alias("key"), f.col(key).cast("string").cast("binary").alias("value")) for key in ("error", "partition", "offset")]
-    value = f.when(f.length("value") > MAX_REJECT_BYTES, f.substring("value", 1, 1024)).otherwise(f.col("value"))
-    return messages.where("error is not null").select(
-        f.concat("topic", f.lit(".reject")).alias("topic"), "key", value.alias("value"), f.array(*headers).alias("headers"))
-
-
-def read_lookup(spark: SparkSession, name: str) -> DataFrame:
-    lookup = STEP["lookups"][name]
-    options = lookup["options"] | {option: password_of(place) for option, place in lookup["secrets"].items()}
-    if "namespace" not in lookup:
-        return spark.read.format("jdbc").options(**options).load()
-    if options.get("warehouse", "").startswith("file:"):
-        options["warehouse"] = "file:" + os.path.abspath(re.sub("^file:(//)?", "", options["warehouse"]))
-    spark.conf.set(f"spark.sql.catalog.lake_{name}", "org.apache.iceberg.spark.SparkCatalog")
-    for option, value in options.items():
-        spark.conf.set(f"spark.sql.catalog.lake_{name}.{option}", value)
-    return spark.table(".".join(map(quote, [f"lake_{name}", *lookup["namespace"], lookup["table"]])))
+    return as_rejects(parse(name, read).observe(name, f.count("*").alias("rows"), f.count("error").alias("rejected")))
 
 
 class Reporter:
-    """Publishes the offsets of the query, and how many rows it drops."""
+    """Publishes the offsets of the query and how many rows it drops, and keeps those that were late."""
 
-    def __init__(self, spark: SparkSession, options: dict[str, str]) -> None:
-        self.spark, self.options = spark, options
+    def __init__(self, topics: Topics) -> None:
+        self.topics = topics
+        self.counts: dict[str, Counter[str]] = defaultdict(Counter)
         self.last_batches: dict[str, int] = {}
         self.published: Any = None
         self.published_at = 0.0
 
-    def new_batches(self, query: StreamingQuery) -> list[dict[str, Any]]:
+    def new_batches(self, query: StreamingQuery, side: str = "input") -> list[dict[str, Any]]:
+        """Returns those with input, or those with output. Spark also reports a batch that it has not run yet."""
         batches = [json.loads(batch.json()) for batch in query._jsq.recentProgress()
-                   if batch.numInputRows() and batch.batchId() > self.last_batches.get(query.id, -1)]
+                   if (batch.numInputRows() if side == "input" else batch.sink().numOutputRows()) > 0
+                   and batch.batchId() > self.last_batches.get(query.id + side, -1)]
         if batches:
-            self.last_batches[query.id] = batches[-1]["batchId"]
+            self.last_batches[query.id + side] = batches[-1]["batchId"]
         return batches
+
+    def keep_late_rows(self, batch: dict[str, Any], counts: dict[str, Counter[str]]) -> None:
+        """Spark does not tell which rows it has dropped, so this takes all that were behind the watermark."""
+        sources = {topic: source for source in batch["sources"] for topic in source["endOffset"] or {}}
+        for topic, name in {table["topic"]: name for name, table in STEP["from"].items() if table["time"]}.items():
+            if not (source := sources.get(topic)):
+                continue
+            ends = source["endOffset"]
+            starts = {topic: dict.fromkeys(ends[topic], EARLIEST) | (source["startOffset"] or {}).get(topic, {})}
+            messages = self.topics.read(assign=json.dumps({topic: list(map(int, ends[topic]))}),
+                                        startingOffsets=json.dumps(starts), endingOffsets=json.dumps(ends))
+            is_late = f.col("row")[STEP["from"][name]["time"]["field"]] <= f.to_timestamp(f.lit(batch["eventTime"]["watermark"]))
+            late = parse(name, {topic: messages}.__getitem__).where(f.isnull("error") & is_late)
+            late = late.withColumn("error", f.lit(f'late for {STEP["name"]}, whose results may lack it'))
+            self.topics.write(as_rejects(late))
+            counts[topic]["lost"] += late.count()
 
     def report(self, results: StreamingQuery, rejects: StreamingQuery) -> None:
         progress = results._jsq.lastProgress()
@@ -145,7 +92,7 @@ class Reporter:
         ends = {topic: offsets for source in sources for topic, offsets in (source["endOffset"] or {}).items()}
         if not ends:
             return
-        counts: dict[str, Counter[str]] = defaultdict(Counter)
+        counts, self.counts = self.counts, defaultdict(Counter)
         for batch in self.new_batches(rejects):
             for name, observed in batch.get("observedMetrics", {}).items():
                 counts[STEP["from"][name]["topic"]].update(observed)
@@ -155,38 +102,110 @@ class Reporter:
             share = max((dropped / (dropped + updated) for dropped, updated in states if dropped), default=0)
             for topic, rows in {topic: source["numInputRows"] for source in batch["sources"] for topic in source["endOffset"] or {}}.items():
                 counts[topic]["late"] += round(rows * share)
+            if share:
+                self.keep_late_rows(batch, counts)
+        for batch in self.new_batches(results, "output"):
+            if lost := batch.get("observedMetrics", {}).get(OUTPUT, {}).get("lost"):
+                counts[FIRST_TOPIC]["lost"] += lost
         if counts or ends != self.published or time.monotonic() > self.published_at + RENEWAL_SECONDS:
-            publish_offsets(self.spark, self.options, ends, dict(counts))
+            publish_offsets(self.topics.spark, self.topics.options, ends, dict(counts))
             self.published, self.published_at = ends, time.monotonic()
 
 
-def stream(args: argparse.Namespace) -> None:
+class StreamQuery:
+    def __init__(self, spark: SparkSession, topics: Topics, checkpoint: Checkpoint) -> None:
+        self.spark, self.topics, self.checkpoint, self.reporter = spark, topics, checkpoint, Reporter(topics)
+
+    @property
+    def directory(self) -> str:
+        return f'results{self.checkpoint.state.get("generation", "")}'
+
+    def read(self, topic: str) -> DataFrame:
+        # Of a backlog in several batches, the partitions that are behind would be late.
+        has_watermark = any(table["time"] for table in STEP["from"].values())
+        return self.topics.stream(topic).options(**({} if has_watermark else {"maxOffsetsPerTrigger": MAX_BATCH_MESSAGES})).load()
+
+    def check_definition(self, results: DataFrame, is_requested: bool) -> None:
+        """Refuses to mix the state of another query into the results, or to replace them by those of a part of the input."""
+        checkpoint, inputs = self.checkpoint, sorted(table["topic"] for table in STEP["from"].values())
+        is_stateful = keeps_state(results._jdf.queryExecution().analyzed())
+        if checkpoint.state.get("definition", STEP["definition"]) != STEP["definition"]:
+            if not checkpoint.names(f"{self.directory}/commits") or checkpoint.state.get("is_rebuilding"):
+                checkpoint.remove(self.directory)
+            elif is_stateful or checkpoint.names(f"{self.directory}/state"):
+                raise SystemExit(f"{NAME}: the query has changed, and cannot continue the state of the earlier one\n"
+                                 f'hint: kafka-topics rebuild --step {STEP["name"]} computes its results again; kafka-topics apply --adopt continues')
+        is_first_run = not checkpoint.names(f"{self.directory}/offsets") and not checkpoint.state.get("request")
+        if is_first_run and is_stateful and self.topics.offset_sum(STEP["to"], "latest") and any(self.topics.offset_sum(it, "earliest") for it in inputs):
+            raise SystemExit(f'{NAME}: input has expired, so its first results would be partial, and replace those in {STEP["to"]}\n'
+                             "hint: restore its checkpoint, or give it a new topic; kafka-topics apply --adopt accepts that")
+        if is_requested and inputs != checkpoint.state.get("topics", inputs):
+            checkpoint.remove("rejects")
+        checkpoint.save(definition=STEP["definition"], topics=inputs)
+
+    def rebuild(self, messages: DataFrame) -> None:
+        """Catches up without writing, and then replaces the results in the topic."""
+        staged = self.checkpoint.url(f"{self.directory}/staged")
+
+        def stage(batch: DataFrame, number: int) -> None:
+            ordered = batch.withColumn("order", f.struct(f.lit(number), f.monotonically_increasing_id()))
+            ordered.write.mode("overwrite").parquet(f"{staged}/{number}")
+
+        writer = messages.writeStream.outputMode(STEP["mode"]).foreachBatch(stage).trigger(availableNow=True)
+        writer.option("checkpointLocation", self.checkpoint.url(self.directory)).start().awaitTermination()
+        results = self.spark.read.parquet(f"{staged}/*")
+        if STEP["key"]:
+            results = results.groupBy("key").agg(f.max_by("value", "order").alias("value"))
+        lost = self.topics.replace_results(self.topics.published_keys(), results.select("key", "value"))
+        for table in STEP["from"].values():
+            self.reporter.counts[table["topic"]]["forgets_lost"] = 1
+        self.reporter.counts[FIRST_TOPIC]["lost"] += lost
+        self.checkpoint.save(is_rebuilding=False)
+        earlier = (name for name in self.checkpoint.names("") if re.fullmatch(r"results(-\d+)?", name) and name != self.directory)
+        for name in [*earlier, f"{self.directory}/staged"]:
+            self.checkpoint.remove(name)
+
+    def run(self, is_once: bool) -> None:
+        # A running query keeps its snapshot of an Iceberg table, so such a query starts again for each batch.
+        is_bounded = is_once or any("namespace" in lookup for lookup in STEP["lookups"].values())
+
+        def start(writer: DataStreamWriter, name: str) -> StreamingQuery:
+            writer = writer.trigger(availableNow=True) if is_bounded else writer.trigger(processingTime=f"{BATCH_SECONDS} seconds")
+            return writer.format("kafka").options(**self.topics.writer_options, checkpointLocation=self.checkpoint.url(name)).start()
+
+        while True:
+            rows = stream_results(self.spark, self.read, partial(read_lookup, self.spark))
+            self.check_definition(rows, self.topics.take_request(self.checkpoint))
+            if self.checkpoint.state.get("is_rebuilding"):
+                self.rebuild(as_messages(rows))
+            messages = address(as_messages(rows), self.topics.max_bytes).observe(OUTPUT, f.count_if(f.col("topic") != STEP["to"]).alias("lost"))
+            results = start(messages.writeStream.outputMode(STEP["mode"]), self.directory)
+            rejects = start(reduce(lambda left, right: left.union(right), [rejected_messages(name, self.read) for name in STEP["from"]]).writeStream, "rejects")
+            while not (results.awaitTermination(BATCH_SECONDS) & rejects.awaitTermination(1)):
+                self.reporter.report(results, rejects)
+                if not is_bounded and self.topics.request(self.checkpoint):
+                    results.stop()
+                    rejects.stop()
+            self.reporter.report(results, rejects)
+            if is_once:
+                return
+            time.sleep(BATCH_SECONDS)
+
+
+def run(args: argparse.Namespace) -> None:
     spark = start_session(SETTINGS | {"spark.hadoop.fs.s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem"})
     # The default of 200 would write as many files of state in each batch.
     if not spark.sparkContext.getConf().contains("spark.sql.shuffle.partitions"):
         spark.conf.set("spark.sql.shuffle.partitions", 4 * spark.sparkContext.defaultParallelism)
-    options = kafka_options(args.brokers)
-    reporter = Reporter(spark, options)
-    # A running query keeps its snapshot of an Iceberg table, so such a query starts again for each batch.
-    is_bounded = args.once or any("namespace" in lookup for lookup in STEP["lookups"].values())
-
-    def read(topic: str) -> DataFrame:
-        reader = spark.readStream.format("kafka").options(**options, subscribe=topic, startingOffsets="earliest")
-        return reader.option("kafka.isolation.level", "read_committed").load()
-
-    def start(writer: DataStreamWriter, name: str) -> StreamingQuery:
-        writer = writer.trigger(availableNow=True) if is_bounded else writer.trigger(processingTime=f"{BATCH_SECONDS} seconds")
-        return writer.format("kafka").options(**options, checkpointLocation=f'{args.checkpoint.rstrip("/")}/{name}').start()
-
-    while True:
-        results = start(results_writer(spark, read, lambda name: read_lookup(spark, name)).option("topic", STEP["to"]), "results")
-        rejects = start(reduce(lambda left, right: left.union(right), [rejected_messages(name, read) for name in STEP["from"]]).writeStream, "rejects")
-        while not (results.awaitTermination(BATCH_SECONDS) & rejects.awaitTermination(1)):
-            reporter.report(results, rejects)
-        reporter.report(results, rejects)
-        if args.once:
-            return spark.stop()
-        time.sleep(BATCH_SECONDS)
+    # JDBC reads a time without a zone in that of the JVM.
+    zones = spark._jvm.java.util.TimeZone
+    zones.setDefault(zones.getTimeZone("UTC"))
+    topics = Topics(spark, kafka_options(args.brokers))
+    try:
+        (TableQuery if STEP["mode"] == "table" else StreamQuery)(spark, topics, Checkpoint(spark, args.checkpoint)).run(args.once)
+    finally:
+        topics.admin.close()
+        spark.stop()
 
 
 def run_sample(spark: SparkSession, rows: dict[str, list[str]], directory: str) -> dict[str, Any]:
@@ -200,9 +219,19 @@ def run_sample(spark: SparkSession, rows: dict[str, list[str]], directory: str) 
             file.write("\n".join(rows.get(name, [])))
         return path
 
-    writer = results_writer(spark, lambda topic: spark.readStream.text(save(topic)), lambda name: spark.read.json(save(name)))
-    query = writer.format("memory").queryName("_results").option("checkpointLocation", f"{directory}/checkpoint").trigger(availableNow=True)
-    query.start().awaitTermination()
+    def look_up(name: str) -> DataFrame:
+        return spark.read.json(save(name))
+
+    if STEP["mode"] == "table":
+        for table in STEP["from"].values():
+            table["columns"] = table["columns"] or look_up(table["topic"]).schema.toDDL()
+        inputs = {name: parse(name, as_frame).where("error is null").select("row.*") for name in STEP["from"]}
+        results = as_messages(run_sql(spark, inputs, look_up))
+    else:
+        writer = as_messages(stream_results(spark, lambda topic: spark.readStream.text(save(topic)), look_up)).writeStream.outputMode(STEP["mode"])
+        query = writer.format("memory").queryName("_results").option("checkpointLocation", f"{directory}/checkpoint").trigger(availableNow=True)
+        query.start().awaitTermination()
+        results = spark.table("_results")
     problems = []
     for name in STEP["from"]:
         messages = parse(name, as_frame).collect()
@@ -210,7 +239,7 @@ def run_sample(spark: SparkSession, rows: dict[str, list[str]], directory: str) 
         problems += [(f"from.{name}", f"{count} of {len(messages)} rows are rejected: {error}") for error, count in errors.items()]
         empty = [column for column in columns_of(name).names if accepted and all(row[column] is None for row in accepted)]
         problems += [(f"from.{name}.columns", f"no row of the sample has a value for {column}") for column in empty]
-    return {"problems": problems, "results": [row.value for row in spark.table("_results").collect()]}
+    return {"problems": problems, "results": [row.value for row in results.collect()]}
 
 
 def sample(path: str) -> None:
@@ -237,7 +266,7 @@ def main() -> None:
         return sample(args.sample)
     if not args.checkpoint or not args.brokers:
         parser.error("--checkpoint and --brokers are needed")
-    return stream(args)
+    return run(args)
 
 
 if __name__ == "__main__":

@@ -216,7 +216,7 @@ impl<'a> IcebergLoader<'a> {
             may_widen: self.run.job.schema.is_none(),
             keeps_changes: self.keeps_changes,
             source_key: &self.run.source_key,
-            has_own_key: !self.run.job.key.is_empty(),
+            own_key: &self.run.job.key,
             is_partitioned: matches!(row.identity, RowIdentity::Message(_)) && state.partition_count > 1,
         };
         match state.writer.as_mut().map(|writer| writer.write(row, policy)) {

@@ -41,14 +41,13 @@ pub(super) enum Outcome {
 
 /// The settings of a run that decide how rows are written.
 #[derive(Clone, Copy)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(super) struct RowPolicy<'a> {
     pub(super) topic: &'a str,
     pub(super) fitter: &'a RowFitter,
     pub(super) source_types: &'a SourceTypes,
-    /// The key that the source declares, and whether `--key` overrides it.
+    /// The key that the source declares, and that of `--key`, which overrides it.
     pub(super) source_key: &'a [String],
-    pub(super) has_own_key: bool,
+    pub(super) own_key: &'a [String],
     pub(super) may_widen: bool,
     pub(super) keeps_changes: bool,
     /// Whether the input is a topic with several partitions.
@@ -297,7 +296,7 @@ impl TopicWriter {
         if former.as_deref() != Some(source_key) {
             table.set_property(SOURCE_KEY, serde_json::Value::from(source_key).to_string());
         }
-        if is_same(source_key) || policy.has_own_key || !was_following {
+        if is_same(source_key) || !policy.own_key.is_empty() || !was_following {
             return Ok(None);
         }
         let (name, new_key) = (table.table().name().to_owned(), source_key.join(", "));
@@ -371,9 +370,21 @@ impl TopicWriter {
         copy_columns(&after, change.before.as_deref().unwrap_or_default(), &omitted).into()
     }
 
-    /// Parses a tombstone's key, which is an object of the key columns, or the value of the only one.
+    /// Parses a tombstone's key, which is an object of the key columns, a list in the order of `--key`, or the value of
+    /// the only one.
     fn parse_message_key(&self, key: &str, policy: RowPolicy) -> Checked<Key> {
         let parse = |row: &str| self.parse_key([Some(row), None], policy);
+        if policy.own_key.len() > 1
+            && let Ok(values) = serde_json::from_str::<Vec<&serde_json::value::RawValue>>(key)
+            && values.len() == policy.own_key.len()
+        {
+            let fields = policy
+                .own_key
+                .iter()
+                .zip(values)
+                .map(|(name, value)| format!("{}:{value}", serde_json::Value::from(&**name)));
+            return parse(&format!("{{{}}}", fields.collect::<Vec<_>>().join(",")));
+        }
         let names: Vec<_> = self.target.table.key().map(serde_json::Value::from).collect();
         let ([name], false) = (&names[..], key.starts_with('{')) else { return parse(key) };
         parse(&format!("{{{name}:{}}}", serde_json::Value::from(key)))

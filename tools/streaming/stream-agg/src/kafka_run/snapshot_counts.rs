@@ -25,7 +25,7 @@ impl SnapshotCounts {
     }
 
     pub(super) fn count(&mut self, is_late: bool, is_rejected: bool) {
-        self.current.add(RecentRows { rows: 1, late: is_late.into(), rejected: is_rejected.into() });
+        self.current.add(RecentRows { rows: 1, late: is_late.into(), rejected: is_rejected.into(), lost: 0 });
     }
 
     /// Ends the snapshot that is being read, and adds what is new in it to `recent`.
@@ -43,10 +43,14 @@ impl SnapshotCounts {
         let rejected = current.rejected.saturating_sub(self.previous.rejected);
         let valid_rows = |counts: RecentRows| counts.rows - counts.rejected;
         let new_valid_rows = valid_rows(current).saturating_sub(valid_rows(self.previous));
-        recent.add(RecentRows { rows: new_valid_rows.max(late) + rejected, late, rejected });
+        recent.add(RecentRows { rows: new_valid_rows.max(late) + rejected, late, rejected, lost: 0 });
         while recent.rows > MAX_RECENT_ROWS {
-            *recent =
-                RecentRows { rows: recent.rows / 2, late: recent.late / 2, rejected: recent.rejected / 2 };
+            *recent = RecentRows {
+                rows: recent.rows / 2,
+                late: recent.late / 2,
+                rejected: recent.rejected / 2,
+                lost: 0,
+            };
         }
         self.max_rows = self.max_rows.max(Some(current.rows));
         self.previous = current;
@@ -100,7 +104,7 @@ mod tests {
 
     #[test]
     fn late_rows_of_an_earlier_release_are_forgotten() {
-        let recent = RecentRows { rows: 600, late: 400, rejected: 0 };
+        let recent = RecentRows { rows: 600, late: 400, rejected: 0, lost: 0 };
         assert_eq!(read(SnapshotCounts::default(), recent, &[[2, 198, 0], [2, 198, 0]]), [200, 0, 0]);
     }
 }

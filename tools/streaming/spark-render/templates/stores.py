@@ -1,0 +1,128 @@
+import json
+import sys
+from typing import Any
+
+from common import NAME
+from py4j.protocol import Py4JJavaError
+from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as f
+from pyspark.sql.streaming import DataStreamReader
+from rows import address
+
+# Stores: the job's checkpoint and its topics.
+
+DEFAULT_MESSAGE_BYTES = 1 << 20
+MAX_MESSAGE_BYTES = 16 << 20
+FRAMING_BYTES = 200
+MAX_BATCH_MESSAGES = 1_000_000
+
+
+class Checkpoint:
+    """The job's directory. Beside Spark's own files, it has a small `state`, which is replaced atomically."""
+
+    def __init__(self, spark: SparkSession, url: str) -> None:
+        self.base, self.hadoop = url.rstrip("/"), spark._jvm.org.apache.hadoop.fs
+        self.files = self.path("").getFileSystem(spark._jsparkSession.sessionState().newHadoopConf())
+        self.version = max((int(name) for name in self.names("job") if name.isdigit()), default=0)
+        self.state: dict[str, Any] = {}
+        if self.version:
+            file = self.files.open(self.path(f"job/{self.version}"))
+            self.state = json.loads(bytes(file.readAllBytes()))
+            file.close()
+
+    def url(self, name: str) -> str:
+        return f"{self.base}/{name}"
+
+    def path(self, name: str) -> Any:
+        return self.hadoop.Path(self.url(name))
+
+    def names(self, directory: str) -> list[str]:
+        path = self.path(directory)
+        return [entry.getPath().getName() for entry in self.files.listStatus(path)] if self.files.exists(path) else []
+
+    def remove(self, name: str) -> None:
+        self.files.delete(self.path(name), True)
+
+    def save(self, **changes: Any) -> None:
+        if self.version and self.state | changes == self.state:
+            return
+        self.state |= changes
+        file = self.files.create(self.path("job/new"), True)
+        file.write(bytearray(json.dumps(self.state).encode()))
+        file.close()
+        if not self.files.rename(self.path("job/new"), self.path(f"job/{self.version + 1}")):
+            raise SystemExit(f"{NAME}: the checkpoint cannot be written; does another job use it?")
+        self.remove(f"job/{self.version}")
+        self.version += 1
+
+
+class Topics:
+    def __init__(self, spark: SparkSession, options: dict[str, str]) -> None:
+        self.spark, self.options, self.kafka = spark, options, spark._jvm.org.apache.kafka
+        settings = spark._jvm.java.util.Properties()
+        for name, value in options.items():
+            settings.put(name[len("kafka."):], value)
+        self.admin = self.kafka.clients.admin.AdminClient.create(settings)
+        limit = self.size_limit()
+        self.max_bytes = limit - FRAMING_BYTES
+        self.writer_options = {"kafka.max.request.size": str(max(limit, DEFAULT_MESSAGE_BYTES))} | options
+        self.request_group = f"{NAME}.rebuild"
+
+    def size_limit(self) -> int:
+        resources = self.kafka.common.config.ConfigResource
+        topic = resources(resources.Type.TOPIC, STEP["to"])
+        try:
+            return min(int(self.admin.describeConfigs([topic]).all().get()[topic].get("max.message.bytes").value()), MAX_MESSAGE_BYTES)
+        except Py4JJavaError:
+            return DEFAULT_MESSAGE_BYTES
+
+    def offset_sum(self, topic: str, end: str) -> int:
+        """Adds up the `earliest` or the `latest` offsets."""
+        count = self.admin.describeTopics([topic]).allTopicNames().get()[topic].partitions().size()
+        wanted = {self.kafka.common.TopicPartition(topic, number): getattr(self.kafka.clients.admin.OffsetSpec, end)() for number in range(count)}
+        return sum(found.offset() for found in self.admin.listOffsets(wanted).all().get().values())
+
+    def request(self, checkpoint: Checkpoint) -> dict[str, Any] | None:
+        """Returns what kafka-topics has asked of this definition of the query, unless that is done."""
+        try:
+            offsets = self.admin.listConsumerGroupOffsets(self.request_group).partitionsToOffsetAndMetadata().get()
+        except Py4JJavaError:
+            return None
+        requests = (json.loads(offset.metadata()) for offset in offsets.values() if offset)
+        return next((it for it in requests if it["definition"] == STEP["definition"] and it["id"] != checkpoint.state.get("request")), None)
+
+    def take_request(self, checkpoint: Checkpoint) -> bool:
+        """Starts a new generation of the state, or continues the old one with this definition, if that was asked."""
+        if not (request := self.request(checkpoint)):
+            return False
+        rebuild = {} if request["keeps_state"] else {"generation": f'-{request["id"]}', "is_rebuilding": True, "tables": {}}
+        checkpoint.save(request=request["id"], definition=STEP["definition"], **rebuild)
+        # Its offset would count as lag.
+        self.admin.deleteConsumerGroups([self.request_group])
+        if rebuild:
+            print(f"{NAME}: computing all results again; the earlier ones stay until then", file=sys.stderr)
+        return True
+
+    def stream(self, topic: str) -> DataStreamReader:
+        reader = self.spark.readStream.format("kafka").options(**self.options, subscribe=topic, startingOffsets="earliest")
+        return reader.option("kafka.isolation.level", "read_committed")
+
+    def read(self, **options: str) -> DataFrame:
+        return self.spark.read.format("kafka").options(**self.options, **options).option("kafka.isolation.level", "read_committed").load()
+
+    def write(self, messages: DataFrame) -> None:
+        messages.write.format("kafka").options(**self.writer_options).save()
+
+    def published_keys(self) -> DataFrame:
+        """Returns the keys of the results that are in the output topic, with no value to compare."""
+        messages = self.read(subscribe=STEP["to"]).where("key is not null").groupBy(f.col("key").cast("string").alias("key"))
+        return messages.agg(f.max_by(f.isnull("value"), "offset").alias("is_deleted")).where("not is_deleted").select("key", f.lit("").alias("value"))
+
+    def replace_results(self, old: DataFrame, new: DataFrame, columns: str = "") -> int:
+        """Writes the results that are new or different, and a tombstone for each that is gone. Returns how many are too large."""
+        pairs = new.join(old.withColumnRenamed("value", "old"), "key", "full").where("not value <=> old")
+        messages = address(pairs, self.max_bytes, columns).persist()
+        self.write(messages)
+        lost: int = messages.where(f.col("topic") != STEP["to"]).count()
+        messages.unpersist()
+        return lost

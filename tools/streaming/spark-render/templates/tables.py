@@ -1,0 +1,227 @@
+import json
+import sys
+import time
+import uuid
+from collections import Counter, defaultdict
+from functools import partial
+from typing import Any
+
+from common import NAME, publish_offsets
+from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import functions as f
+from pyspark.sql import types as t
+from rows import as_messages, as_rejects, parse, read_lookup, run_sql
+from stores import MAX_BATCH_MESSAGES, Checkpoint, Topics
+
+# Tables: a query over rows that change. The checkpoint has the current rows of each input, and the last results. After
+# a change the SQL runs on all rows, and the results that differ are written.
+
+STORED_ROWS = "id string, value string, lacks array<string>"
+SPARK_TYPES = {"bool": "boolean", "int": "bigint", "decimal": "decimal(38,18)", "json": "string"}
+PAUSE_SECONDS = 10
+UNAVAILABLE = 3
+
+
+def spark_columns(header: str) -> str:
+    """Converts the header `bareplane.columns`."""
+    described = json.loads(header)
+    local_times = {name: "timestamp_ntz" for name, kind in described.get("logical_types", {}).items() if kind == "local-timestamp"}
+    types = {name: SPARK_TYPES.get(kind, kind) for name, kind in described["columns"].items()} | local_times
+    return ", ".join(f'`{name.replace("`", "``")}` {kind}' for name, kind in types.items())
+
+
+def columns_header(schema: t.StructType) -> str:
+    kinds = {t.BooleanType: "bool", t.IntegralType: "int", (t.FloatType, t.DoubleType): "double", (t.StringType, t.BinaryType): "string",
+             (t.TimestampType, t.TimestampNTZType): "timestamp", t.DateType: "date"}
+    columns = {field.name: next((kind for types, kind in kinds.items() if isinstance(field.dataType, types)), "json") for field in schema}
+    columns |= {field.name: field.dataType.simpleString() for field in schema if isinstance(field.dataType, t.DecimalType)}
+    local_times = {field.name: "local-timestamp" for field in schema if isinstance(field.dataType, t.TimestampNTZType)}
+    return json.dumps({"columns": columns, "key": STEP["key"], "logical_types": local_times}, separators=(",", ":"))
+
+
+def header_text(name: str) -> Column:
+    return f.get(f.filter("headers", lambda header: header["key"] == name), 0)["value"].cast("string")
+
+
+def fields_of(text: Column) -> Column:
+    """Unlike a map of strings, a variant keeps the digits of a decimal."""
+    return f.try_parse_json(text).try_cast("map<string,variant>")
+
+
+def read_changes(messages: DataFrame) -> DataFrame:
+    """Returns the versions of rows in the records of a capture. A deleted one has no `value`."""
+    record = f.explode(f.array(fields_of(f.col("value").cast("string"))))
+    records = messages.select("offset", f.map_keys(fields_of(f.col("key").cast("string"))).alias("names"), record.alias("record"))
+    before, after = (f.col("record")[name].try_cast("map<string,variant>") for name in ("before", "after"))
+
+    def version(row: Column, value: Column) -> Column:
+        # A table without a key has only snapshots.
+        key = f.coalesce(f.to_json(f.transform("names", lambda name: row[name])), f.col("offset").cast("string"))
+        return f.struct(key.alias("id"), value.alias("value"))
+
+    old, new = version(before, f.lit(None).cast("string")), version(f.coalesce(after, before), f.to_json(after))
+    has_moved = after.isNotNull() & f.forall("names", lambda name: f.map_contains_key(before, name)) & (old["id"] != new["id"])
+    unchanged = f.coalesce(f.col("record")["unchanged"].try_cast("array<string>"), f.array())
+    rows = records.where(before.isNotNull() | after.isNotNull())
+    return rows.select(f.inline(f.when(has_moved, f.array(old, new)).otherwise(f.array(new))), unchanged.alias("lacks"), "offset")
+
+
+def follow(earlier: Column, later: Column) -> Column:
+    """Completes a version with the long values that its update has left out."""
+    known = f.map_filter(fields_of(f.coalesce(earlier["value"], f.lit("{}"))), lambda name, _: f.array_contains(later["lacks"], name))
+    value = f.when(f.size(later["lacks"]) > 0, f.to_json(f.map_concat(fields_of(later["value"]), known))).otherwise(later["value"])
+    lacks = f.when(f.size(later["lacks"]) > 0, f.array_except(later["lacks"], f.map_keys(known))).otherwise(later["lacks"])
+    return f.struct(value.alias("value"), lacks.alias("lacks"))
+
+
+def apply_versions(rows: DataFrame, versions: DataFrame) -> DataFrame:
+    ids = versions.select("id")
+    history = rows.join(ids, "id", "semi").withColumn("offset", f.lit(-1)).unionByName(versions).groupBy("id")
+    in_order = f.array_sort(f.collect_list(f.struct("offset", "value", "lacks")))
+    last = f.aggregate(in_order, f.lit(None).cast("struct<value:string,lacks:array<string>>"), follow)
+    changed = history.agg(last.alias("last")).select("id", "last.*").where("value is not null")
+    return rows.join(ids, "id", "anti").unionByName(changed)
+
+
+class TableQuery:
+    def __init__(self, spark: SparkSession, topics: Topics, checkpoint: Checkpoint) -> None:
+        self.spark, self.topics, self.checkpoint = spark, topics, checkpoint
+        self.counts: dict[str, Counter[str]] = defaultdict(Counter)
+        self.ends: dict[str, dict[str, int]] = {}
+        self.declared_columns = {name: table["columns"] for name, table in STEP["from"].items()}
+
+    def directory(self, topic: str) -> str:
+        return f'tables{self.checkpoint.state.get("generation", "")}/{topic}'
+
+    def table(self, topic: str) -> dict[str, Any]:
+        return dict(self.checkpoint.state.get("tables", {}).get(topic, {}))
+
+    def save_table(self, topic: str, table: dict[str, Any]) -> None:
+        self.checkpoint.save(tables=self.checkpoint.state.get("tables", {}) | {topic: table})
+
+    def rows(self, topic: str) -> DataFrame:
+        if (batch := self.table(topic).get("batch")) is None:
+            return self.spark.createDataFrame([], STORED_ROWS)
+        return self.spark.read.schema(STORED_ROWS).parquet(self.checkpoint.url(f"{self.directory(topic)}/rows/{batch}"))
+
+    def apply_batch(self, name: str, messages: DataFrame, batch: int) -> None:
+        topic, kind = STEP["from"][name]["topic"], STEP["from"][name]["kind"]
+        table, rows = self.table(topic), self.rows(topic)
+        if batch <= table.get("batch", -1):
+            return
+        messages.persist()
+        position, columns = f.split(header_text("bareplane.position"), " "), header_text("bareplane.columns")
+        is_truncate = f.get_json_object(f.col("value").cast("string"), "$.op") == "t"
+        marks = {"truncate": is_truncate, "start": f.get(position, 2) == "0", "end": f.get(position, 3) == "end"}
+        last = messages.agg(*(f.coalesce(f.max(f.when(is_marked, f.col("offset"))), f.lit(-1)).alias(mark) for mark, is_marked in marks.items()),
+                            f.max_by(columns, f.when(columns.isNotNull(), f.col("timestamp"))).alias("columns"), f.count("*").alias("rows")).collect()[0]
+        table |= {"batch": batch, "columns": last["columns"] or table.get("columns"), "has_messages": table.get("has_messages") or last["rows"] > 0}
+        if kind == "changes":
+            if last["truncate"] >= 0:
+                rows, table["is_whole"] = rows.limit(0), True
+            if max(last["start"], last["end"]) >= 0:
+                table["is_in_snapshot"] = last["start"] > last["end"]
+            versions = read_changes(messages.where(f.col("offset") > last["truncate"]))
+        else:
+            row_id = f.col("key").cast("string") if kind == "results" else f.concat_ws(" ", "partition", "offset")
+            versions = messages.select(row_id.alias("id"), f.col("value").cast("string"), f.array().cast("array<string>").alias("lacks"), "offset")
+        if kind == "events":
+            rejects = as_rejects(parse(name, lambda _: messages))
+            self.topics.write(rejects)
+            self.counts[topic].update(rows=last["rows"], rejected=rejects.count())
+        directory = f"{self.directory(topic)}/rows"
+        apply_versions(rows, versions).write.mode("overwrite").parquet(self.checkpoint.url(f"{directory}/{batch}"))
+        messages.unpersist()
+        self.save_table(topic, table)
+        for other in set(self.checkpoint.names(directory)) - {str(batch)}:
+            self.checkpoint.remove(f"{directory}/{other}")
+
+    def catch_up(self, name: str) -> None:
+        topic = STEP["from"][name]["topic"]
+        if not self.table(topic):
+            self.save_table(topic, {"is_whole": self.topics.offset_sum(topic, "earliest") == 0})
+        messages = self.topics.stream(topic).options(includeHeaders=True, maxOffsetsPerTrigger=MAX_BATCH_MESSAGES).load()
+        writer = messages.writeStream.foreachBatch(partial(self.apply_batch, name)).trigger(availableNow=True)
+        query = writer.option("checkpointLocation", self.checkpoint.url(f"{self.directory(topic)}/stream")).start()
+        query.awaitTermination()
+        if progress := query._jsq.lastProgress():
+            self.ends |= json.loads(progress.json())["sources"][0]["endOffset"] or {}
+
+    def reason_to_wait(self, name: str) -> str | None:
+        topic, kind = STEP["from"][name]["topic"], STEP["from"][name]["kind"]
+        table = self.table(topic)
+        if table.get("is_in_snapshot"):
+            return f"the snapshot of {topic} has not ended"
+        if kind == "changes" and not table["is_whole"]:
+            raise SystemExit(f"{NAME}: messages of {topic} have expired; db-capture resnapshot publishes that table again")
+        if (kind == "changes" or not self.declared_columns[name]) and not table.get("has_messages"):
+            return f"{topic} has no message yet"
+        return None
+
+    def typed_rows(self, name: str) -> DataFrame:
+        source, topic = STEP["from"][name], STEP["from"][name]["topic"]
+        source["columns"] = self.declared_columns[name] or spark_columns(self.table(topic)["columns"])
+        messages = parse(name, self.rows)
+        if source["kind"] != "events":
+            is_incomplete = f.arrays_overlap("lacks", f.lit(messages.select("row.*").columns))
+            error = f.when(is_incomplete, "a long value is missing since its key has changed; use db-capture resnapshot").otherwise(f.col("error"))
+            if wrong := messages.select("id", error.alias("error")).where("error is not null").first():
+                raise SystemExit(f"{NAME}: the row {wrong.id} of {topic}: {wrong.error}")
+        return messages.where("error is null").select("row.*")
+
+    def compute(self) -> None:
+        """Stores the results before any is written, so that a run after a crash completes the same ones."""
+        state = self.checkpoint.state
+        inputs = [STEP["definition"], self.declared_columns, state.get("generation"), STEP["lookups"] and str(uuid.uuid4()),
+                  [self.table(table["topic"]).get("batch") for table in STEP["from"].values()]]
+        if inputs == state.get("inputs"):
+            return
+        results = run_sql(self.spark, {name: self.typed_rows(name) for name in STEP["from"]}, partial(read_lookup, self.spark))
+        pending = {"directory": f"outputs/{uuid.uuid4()}", "columns": columns_header(results.schema), "to": STEP["to"]}
+        self.remove_unused()
+        as_messages(results).write.parquet(self.checkpoint.url(pending["directory"]))
+        if repeated := self.stored(pending).groupBy("key").count().where("count > 1").first():
+            raise SystemExit(f'{NAME}: several results have the key {repeated.key}; the `key` of {STEP["to"]} must identify one')
+        self.checkpoint.save(pending=pending, inputs=inputs)
+
+    def stored(self, output: dict[str, str]) -> DataFrame:
+        return self.spark.read.schema("key string, value string").parquet(self.checkpoint.url(output["directory"]))
+
+    def publish(self) -> None:
+        state = self.checkpoint.state
+        if not (pending := state.get("pending")):
+            return
+        # With another topic, the next results are compared with what that has.
+        if pending["to"] == STEP["to"]:
+            is_known = state.get("published") and state["published"]["to"] == STEP["to"] and not state.get("is_rebuilding")
+            old = self.stored(state["published"]) if is_known else self.topics.published_keys()
+            counts = self.counts[next(iter(STEP["from"].values()))["topic"]]
+            counts.update(lost=self.topics.replace_results(old, self.stored(pending), pending["columns"]), forgets_lost=not is_known)
+        self.checkpoint.save(published=pending, pending=None, is_rebuilding=False)
+
+    def remove_unused(self) -> None:
+        used = {self.directory(table["topic"]) for table in STEP["from"].values()} | {(self.checkpoint.state.get("published") or {}).get("directory")}
+        kept_tables = {topic: table for topic, table in self.checkpoint.state["tables"].items() if self.directory(topic) in used}
+        self.checkpoint.save(tables=kept_tables)
+        for parent in (name for name in self.checkpoint.names("") if name.startswith(("tables", "outputs"))):
+            for path in {f"{parent}/{name}" for name in self.checkpoint.names(parent)} - used:
+                self.checkpoint.remove(path)
+
+    def run(self, is_once: bool) -> None:
+        while True:
+            self.publish()
+            self.topics.take_request(self.checkpoint)
+            for name in STEP["from"]:
+                self.catch_up(name)
+            if reasons := [reason for name in STEP["from"] if (reason := self.reason_to_wait(name))]:
+                print(f"{NAME}: the results wait, since {reasons[0]}", file=sys.stderr)
+                if is_once:
+                    sys.exit(UNAVAILABLE)
+            else:
+                self.compute()
+                self.publish()
+                publish_offsets(self.spark, self.topics.options, self.ends, dict(self.counts))
+                self.counts.clear()
+            if is_once:
+                return
+            time.sleep(PAUSE_SECONDS)
