@@ -25,7 +25,7 @@ captures:
     publication: live
     prefix: live
     replicas: 1
-    new_tables: approve
+    on_new_table: approve
     verify: {load_percent: 5, every: 1h}
     rules: {customers: {columns: [id, phone], clean: [{hash: {fields: [phone], key: env:KEY}}]}}
 sources:

@@ -25,6 +25,15 @@ echo started >>$WORK/stream
 while [ -e $WORK/hold ]; do sleep 0.1; done
 echo ended >>$WORK/stream
 SH
+cat >bin/kafka-lag <<SH
+#!/bin/sh
+touch $WORK/checked
+SH
+cat >bin/spark-submit <<SH
+#!/bin/sh
+for word; do case \$word in *.py) echo "\$\$ \$(grep -o 'SELECT [0-9]' "\$word")" >>$WORK/jobs ;; esac; done
+exec sleep 600
+SH
 chmod +x bin/*
 PATH=$WORK/bin:$BAREPLANE_BIN:$PATH
 cat >shop.yaml <<'YAML'
@@ -41,6 +50,18 @@ YAML
 airflow_home "$WORK/airflow"
 dag-render --document "$WORK/shop.yaml" --state "$WORK/state" --out airflow/dags/shop.py shop.yaml
 sed "s/^name: shop/name: broken/" shop.yaml | dag-render --document "$WORK/nowhere.yaml" --state "$WORK/broken" --out airflow/dags/broken.py
+cat >live.yaml <<'YAML'
+version: 1
+name: live
+kafka: {brokers: ["127.0.0.1:9"]}
+databases: {A: {url: "sqlite:/nowhere/a.db"}}
+topics: {V: {}, P: {}}
+sources: [{name: down, from: A, table: t, mode: incremental, cursor: [id], to: V}]
+queries: [{name: totals, from: {V: {columns: "id int"}}, to: P, sql: "SELECT 1 FROM V"}]
+spark: {continuous: true}
+schedule: {cron: "0 0 29 2 *", retries: 0, delay: 1s}
+YAML
+dag-render --document "$WORK/live.yaml" --state "$WORK/live" --out airflow/dags/live.py live.yaml
 airflow_serve "$WORK/airflow" &
 startup_pid=$!
 
@@ -138,6 +159,20 @@ expect 1 watch --dag broken --run "$broken" --retry-failed 1
 assert_records '.[-1] | .cleared == 1 and .error == "dag_failed"'
 [ "$(tries broken "$broken" check.topics)" = '["failed","failed"]' ] || fail "it was tried $(tries broken "$broken" check.topics)"
 proved "an invalid step fails after one try, and gets one more try each time it is cleared"
+
+within 120 airflow_has live live.totals
+expect 1 watch --dag live --trigger --key monday
+[ -e checked ] || fail "the health task has not run"
+proved "the health task runs after a source has failed, and the run fails"
+
+pause_job() { airflow_api dags/live.totals -X PATCH -d "{\"is_paused\": $1}" >/dev/null; }
+has_started() { [ "$(cut -d' ' -f3 jobs | xargs)" = "$*" ]; }
+pause_job false && within 120 has_started 1
+kill "$(cut -d' ' -f1 jobs)" && within 120 has_started 1 1
+sed -i 's/SELECT 1/SELECT 2/' live.yaml && within 120 has_started 1 1 2
+! kill -0 "$(sed -n '2s/ .*//p' jobs)" 2>/dev/null || fail "the old job still runs"
+pause_job true && sed -i 's/SELECT 2/SELECT 3/' live.yaml
+proved "a continuous job starts again after a failure, and with the new SQL after an edit"
 
 within 60 test -s stream
 { kill -KILL "$watcher" && wait "$watcher"; } 2>/dev/null || true

@@ -82,7 +82,7 @@ pg "SELECT pg_drop_replication_slot('bareplane_shop_database'); DELETE FROM empt
 copy_again added empty kinds orders parts ranks && assert_equal_except
 proved "expired messages, emptied copies and a lost slot are repaired without a person; an idle table needs nothing"
 
-sed -i '/new_tables/d; s/# rules:/rules:/' pipeline.yaml
+sed -i '/on_new_table/d; s/# rules:/rules:/' pipeline.yaml
 pg "CREATE TABLE customers (id int PRIMARY KEY, name text, card text); INSERT INTO customers VALUES (1, 'a', 'private-1111')"
 copy_again customers
 pg "ALTER TABLE customers ADD iban text; UPDATE customers SET iban = 'private', card = 'private-2222'; CREATE TABLE backup AS TABLE customers;

@@ -53,7 +53,7 @@ pub struct Capture {
     pub rules: BTreeMap<String, TableRules>,
     /// The handling of a table that appears after the first run, once the capture hides anything.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub new_tables: NewTables,
+    pub on_new_table: NewTables,
     /// The continuous comparison of the copies with the database; absent for none.
     #[serde(default, skip_serializing_if = "is_default")]
     pub verify: Option<Verify>,
@@ -168,7 +168,7 @@ impl Capture {
         let hides_anything = self.tables.iter().any(|entry| entry.starts_with('!'))
             || self.rules.values().any(TableRules::hides_anything);
         let is_named = self.tables.iter().chain(self.rules.keys()).any(|entry| entry == table);
-        self.new_tables == NewTables::Approve && hides_anything && !is_named
+        self.on_new_table == NewTables::Approve && hides_anything && !is_named
     }
 
     /// Returns the name under which the comparison runs and reports.
@@ -332,7 +332,7 @@ pub(crate) fn decode(field: &Field) -> Capture {
         rules: keys.optional_or("rules", BTreeMap::new(), |f| {
             decode_named_entries(f, |table, f| Some((table.to_owned(), decode_rules(f)?)))
         }),
-        new_tables: keys.optional_or("new_tables", NewTables::default(), |f| {
+        on_new_table: keys.optional_or("on_new_table", NewTables::default(), |f| {
             f.one_of(&[("publish", NewTables::Publish), ("approve", NewTables::Approve)])
         }),
         verify: keys.optional("verify", decode_verify),

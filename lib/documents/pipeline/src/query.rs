@@ -103,6 +103,9 @@ pub struct Spark {
     /// Whether a job serves Spark's web interface, which has no login.
     #[serde(default, skip_serializing_if = "crate::model::is_default")]
     pub ui: bool,
+    /// Whether Airflow keeps each job running, instead of starting it in each run.
+    #[serde(default, skip_serializing_if = "crate::model::is_default")]
+    pub continuous: bool,
 }
 
 static CHANGE_RECORD_COLUMN: LazyLock<Regex> =
@@ -180,6 +183,7 @@ pub(crate) fn decode_spark(field: &Field) -> Option<Spark> {
         }),
         offline: keys.optional_or("offline", false, Field::boolean),
         ui: keys.optional_or("ui", false, Field::boolean),
+        continuous: keys.optional_or("continuous", false, Field::boolean),
     };
     keys.finish();
     Some(spark)

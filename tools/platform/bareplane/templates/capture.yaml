@@ -17,7 +17,7 @@ captures:
     tables: @tables@
     mode: @mode@
     # Once anything is hidden, a new table waits for approval.
-    new_tables: approve
+    on_new_table: approve
     # Compares the copies with the database in 5 % of the time, and repairs them.
     verify: {load_percent: 5, every: 1h}
     # rules: {customers: {columns: [id, name, card], clean: [{mask: {card: 4}}]}}

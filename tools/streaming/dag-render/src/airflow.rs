@@ -4,7 +4,7 @@ use pipeline::Pipeline;
 use serde_json::{Value, json};
 
 use crate::pod::Site;
-use crate::steps::{Cadence, Step};
+use crate::steps::{Cadence, Step, WorkerPaths};
 
 const OUTCOME_TASK: &str = r#"    # Only the last tasks decide whether a run has failed.
     list(tasks.values()) >> EmptyOperator(task_id="check.outcome", trigger_rule="none_failed")
@@ -12,9 +12,9 @@ const OUTCOME_TASK: &str = r#"    # Only the last tasks decide whether a run has
 
 pub(crate) fn render(
     pipeline: &Pipeline,
-    steps: &[Step],
+    [steps, jobs]: [&[Step]; 2],
     site: Option<&Site>,
-    state_dir: &str,
+    paths: WorkerPaths,
     start: &str,
 ) -> String {
     let name = &pipeline.name;
@@ -24,12 +24,20 @@ pub(crate) fn render(
             ("NAMESPACE", json!(site.namespace.as_ref().unwrap_or(name))),
             ("CONFIG_MAP", site.config_map()),
         ]),
-        None => variables.push(("STATE", json!(state_dir))),
+        None => variables.push(("STATE", json!(paths.state_dir))),
     }
     variables.extend([
         ("SCHEDULE", schedule(pipeline, start)),
         ("STEPS", steps.iter().map(|step| task(step, site)).collect()),
     ]);
+    let mut code = code(pipeline, steps, site.is_some());
+    if !jobs.is_empty() {
+        variables.extend([
+            ("DOCUMENT", json!(paths.document)),
+            ("JOBS", jobs.iter().map(|job| task(job, None)).collect()),
+        ]);
+        code += concat!("\n\n", include_str!("../templates/jobs.py"));
+    }
     let variables: String = variables
         .iter()
         .map(|(name, value)| format!("{name} = {}\n", quoting::python_literal(value, 0)))
@@ -37,8 +45,7 @@ pub(crate) fn render(
     format!(
         "\"\"\"The pipeline {name}, for Airflow 3.\n\nRendered by dag-render: change the document, not this file. \
          What the document says stands in\nthese variables alone; below them all DAGs are the same.\n\"\"\"\n\n\
-         {variables}\n{}",
-        code(pipeline, steps, site.is_some())
+         {variables}\n{code}"
     )
 }
 

@@ -52,6 +52,11 @@
 //! until its rows are in Kafka; see nifi-flow(1). The server is that of the document's `nifi`, or else that of
 //! `BAREPLANE_PLATFORM` on the workers.
 //!
+//! # Continuous Spark
+//! With `spark.continuous`, each Spark step is a DAG of its own, `PIPELINE.STEP`, in the same file. Once unpaused, it keeps
+//! the job running on a worker, whose spark-submit may name a cluster. The job starts again after a failure, and when the
+//! document or the DAG's file changes. `check.lag` watches its progress. This does not work with `--image`.
+//!
 //! # Maintenance
 //! `compact.NAME` compacts a lake once a day, and expires its files; those of Iceberg tables only with `retain`.
 //! It is skipped in later runs, by the Airflow variable
@@ -286,17 +291,26 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
         spark_dir: &args.spark,
     };
     let paths = if site.is_some() { pod::PATHS } else { host_paths };
-    let steps = Planner {
+    let planner = Planner {
         pipeline: &pipeline,
         paths,
         is_continuous: args.target != Target::Airflow,
         has_pods: site.is_some(),
+    };
+    let mut steps = planner.build();
+    let jobs =
+        if args.target == Target::Airflow { planner.take_continuous_jobs(&mut steps) } else { Vec::new() };
+    if site.is_some() && !jobs.is_empty() {
+        return Err(Error::invalid(
+            "reading arguments",
+            "`spark.continuous` runs on Airflow's workers, not in its pods",
+        )
+        .hint("leave out --image; or --target kubernetes runs all steps continuously"));
     }
-    .build();
     Ok(match (args.target, &site) {
         (Target::Airflow, _) => vec![(
             format!("{name}.py"),
-            airflow::render(&pipeline, &steps, site.as_ref(), paths.state_dir, &args.start),
+            airflow::render(&pipeline, [&steps, &jobs], site.as_ref(), paths, &args.start),
         )],
         (_, Some(site)) => vec![(format!("{name}.yaml"), kubernetes::render(site, &steps))],
         (_, None) => systemd::render(&pipeline, &steps, paths.state_dir)?,

@@ -126,6 +126,23 @@ impl Planner<'_> {
         steps
     }
 
+    /// Takes the jobs that Airflow keeps running out of a DAG. The tasks after them then follow those before them.
+    pub(crate) fn take_continuous_jobs(&self, steps: &mut Vec<Step>) -> Vec<Step> {
+        let mut jobs = Vec::new();
+        let is_job = |step: &Step| self.pipeline.spark.continuous && self.pipeline.is_spark_step(&step.id);
+        while let Some(index) = steps.iter().position(is_job) {
+            let job = steps.remove(index);
+            for step in steps.iter_mut().filter(|step| step.upstream.contains(&job.id)) {
+                let others = step.upstream.iter().filter(|id| **id != job.id);
+                step.upstream =
+                    others.chain(&job.upstream).cloned().collect::<BTreeSet<_>>().into_iter().collect();
+            }
+            let command = Planner { is_continuous: true, ..*self }.spark_command(&job.id);
+            jobs.push(Step { commands: vec![command], upstream: Vec::new(), ..job });
+        }
+        jobs
+    }
+
     fn command(&self, words: &str) -> Argv {
         argv(words, ["--pipeline", self.paths.document])
     }
@@ -442,7 +459,8 @@ impl Planner<'_> {
     fn lag_step(&self, steps: &[Step]) -> Option<Step> {
         let Pipeline { watch, captures, transforms, queries, windows, sinks, .. } = self.pipeline;
         let is_required = !(captures.is_empty() && transforms.is_empty() && queries.is_empty())
-            || self.pipeline.captured_sources().next().is_some();
+            || self.pipeline.captured_sources().next().is_some()
+            || self.pipeline.spark.continuous;
         let is_wanted =
             self.is_continuous || watch.lag_max.is_some() || watch.freshness.or(watch.age_max).is_some();
         let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));

@@ -180,7 +180,7 @@ mod tests {
             return record("d", &json!({"id": id}), &Value::Null, &[]);
         }
         let target = if kind == 1 && !table.contains_key(&target) { target } else { id };
-        let omits_long = time % 3 == 0;
+        let omits_long = time.is_multiple_of(3);
         table.insert(target, json!({"id": target, "n": time, "long": if omits_long { old["long"].clone() } else { time.into() }}));
         let after = if omits_long { json!({"id": target, "n": time}) } else { table[&target].clone() };
         record(

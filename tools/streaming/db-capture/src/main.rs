@@ -52,7 +52,7 @@
 //! - Any other new key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
 //!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
 //! - The copies of a dropped or renamed table keep their rows.
-//! - With `new_tables: approve`, a new table is stopped until a person approves it, once the document hides anything.
+//! - With `on_new_table: approve`, a new table is stopped until a person approves it, once the document hides anything.
 //! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
 //!   `MySQL` and `SQLite` have no IDs of tables, so there a new table is stopped if it has the column names of a hidden one, or
 //!   appears while one vanishes. So is a detached partition of it, and its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.

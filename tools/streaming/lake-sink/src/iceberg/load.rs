@@ -440,9 +440,9 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
     }
 
     fn note_missed_start(&mut self, topic: &str, missed_start: MissedStart) {
-        let new_tables =
+        let on_new_table =
             self.topics.iter_mut().filter(|state| state.name == topic && state.committed.is_empty());
-        new_tables.for_each(|state| state.missed_start = Some(missed_start));
+        on_new_table.for_each(|state| state.missed_start = Some(missed_start));
     }
 
     fn close_topics(&mut self) -> cli::Result<()> {
