@@ -95,7 +95,8 @@ kcat -b "$KAFKA" -Ceq -t new-incremental.reject >rejects
 grep -q 900000 rejects && expect 1 grep private rejects
 pg 'UPDATE orders SET amount = 1 WHERE id = 900000'
 expect 0 db-capture resnapshot --pipeline new.yaml --step incremental --table orders && expect 0 run_step new incremental
-[ -z "$(failures incremental || true)" ] && messages new-incremental | grep '{"id":900000,' >"$OUT" || fail "the rejected row has not arrived"
+[ -z "$(failures incremental || true)" ] || fail "the alarm goes on"
+messages new-incremental | grep '{"id":900000,' >"$OUT" || fail "the rejected row has not arrived"
 proved "a reject raises an alarm, which a new snapshot ends"
 
 job exec db-capture run --pipeline new.yaml --step cdc 2>cdc.log
