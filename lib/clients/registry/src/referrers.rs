@@ -71,9 +71,13 @@ impl Remote {
             if is_listed && !index.manifests.iter().any(|listed| Some(&listed.digest) == superseded_digest) {
                 return Ok(());
             }
-            index
-                .manifests
-                .retain(|listed| listed.digest != entry.digest && Some(&listed.digest) != superseded_digest);
+            // A garbage collection may have removed a listed manifest, and the registry would reject the index with it.
+            for listed in std::mem::take(&mut index.manifests) {
+                let is_replaced = listed.digest == entry.digest || Some(&listed.digest) == superseded_digest;
+                if !is_replaced && self.digest(listed.digest.as_str())?.is_some() {
+                    index.manifests.push(listed);
+                }
+            }
             index.manifests.push(entry.clone());
             let index_json = to_json(&index)?;
             self.put_manifest(

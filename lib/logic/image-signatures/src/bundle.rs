@@ -109,7 +109,9 @@ mod tests {
         let bundle = sign(&key, &image).unwrap();
         assert!(verifies(&bundle, &key.public(), &image));
         assert!(!verifies(&bundle, &key.public(), &other_image));
-        assert!(!verifies(&bundle, &PublicKey::parse(OTHER_PUBLIC_KEY).unwrap(), &image));
+        let other_keys = crate::TrustedKeys::parse(OTHER_PUBLIC_KEY).unwrap();
+        let other_key = other_keys.for_repository("r.lan/a").remove(0).unwrap();
+        assert!(!verifies(&bundle, &other_key, &image));
         // An attestation by the same key is not a signature of the image.
         let statement = json!({"subject": [{"digest": {"sha256": image.hex()}}], "predicateType": "https://slsa.dev/provenance/v1"});
         let statement = statement.to_string().into_bytes();

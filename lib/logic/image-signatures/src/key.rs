@@ -22,6 +22,9 @@ pub enum KeyError {
     /// The content has no key of the expected kind.
     #[error(transparent)]
     Format(#[from] x509::Error),
+    /// A file of trusted keys is invalid.
+    #[error(transparent)]
+    Trust(#[from] trusted_keys::Error),
     /// A private key is in SEC 1, which ring does not read for signatures.
     #[error("the key is not in PKCS #8")]
     NotPkcs8,
@@ -38,6 +41,7 @@ impl Fault for KeyError {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Format(error) => error.hint(),
+            Self::Trust(error) => error.hint(),
             Self::NotPkcs8 => {
                 Some("convert it: openssl pkcs8 -topk8 -nocrypt -in FILE -out key.pem".to_owned())
             }
@@ -57,6 +61,41 @@ pub struct PrivateKey(EcdsaKeyPair);
 /// A verification key: an uncompressed curve point.
 #[derive(Debug)]
 pub struct PublicKey(Vec<u8>);
+
+/// The public keys of a file, each with the repositories that it may sign.
+#[derive(Debug)]
+pub struct TrustedKeys(Vec<trusted_keys::TrustedKey>);
+
+impl TrustedKeys {
+    /// Parses a file with one or more public keys.
+    ///
+    /// # Errors
+    /// Fails if it is invalid, or has no public key on P-256.
+    pub fn parse(content: &[u8]) -> Result<Self, KeyError> {
+        let keys = trusted_keys::parse(content)?;
+        if keys.iter().all(|trusted| PublicKey::from_der(&trusted.key.der).is_none()) {
+            return Err(unusable("not an ECDSA key on P-256"));
+        }
+        Ok(Self(keys))
+    }
+
+    /// Returns the ID of the first usable key.
+    pub fn first_id(&self) -> String {
+        let first = self.0.iter().find_map(|trusted| PublicKey::from_der(&trusted.key.der));
+        first.map(|key| key.id()).unwrap_or_default()
+    }
+
+    /// Whether any key may sign a repository.
+    pub fn has_key_for(&self, repository: &str) -> bool {
+        self.0.iter().any(|trusted| trusted.is_trusted_for(repository))
+    }
+
+    /// Returns the keys that may sign a repository; `None` for one that is not on P-256.
+    pub(crate) fn for_repository(&self, repository: &str) -> Vec<Option<PublicKey>> {
+        let keys = self.0.iter().filter(|trusted| trusted.is_trusted_for(repository));
+        keys.map(|trusted| PublicKey::from_der(&trusted.key.der)).collect()
+    }
+}
 
 impl PrivateKey {
     /// Parses a key. `password` is used only if the key is encrypted.
@@ -98,15 +137,9 @@ impl PrivateKey {
 }
 
 impl PublicKey {
-    /// Parses the first public key.
-    ///
-    /// # Errors
-    /// Fails if it is not a public key on P-256.
-    pub fn parse(content: &[u8]) -> Result<Self, KeyError> {
-        match x509::PublicKey::parse_all(content)?[0].der.strip_prefix(&P256_DER_PREFIX) {
-            Some(point) if point.len() == 65 => Ok(Self(point.to_vec())),
-            _ => Err(unusable("not an ECDSA key on P-256")),
-        }
+    fn from_der(der: &[u8]) -> Option<Self> {
+        let point = der.strip_prefix(&P256_DER_PREFIX)?;
+        (point.len() == 65).then(|| Self(point.to_vec()))
     }
 
     /// Returns the SHA-256 of the key's DER encoding, in hex.
@@ -135,11 +168,14 @@ mod tests {
     const COSIGN_KEY: &[u8] = include_bytes!("../tests/keys/cosign.key");
     const COSIGN_PUBLIC: &[u8] = include_bytes!("../tests/keys/cosign.pub");
 
+    fn parse_public(content: &[u8]) -> PublicKey {
+        TrustedKeys::parse(content).unwrap().for_repository("r.lan/a").remove(0).unwrap()
+    }
+
     #[test]
     fn public_key_verifies_signatures_of_its_private_key() {
         for (key, public_key) in [(OPENSSL_KEY, OPENSSL_PUBLIC), (COSIGN_KEY, COSIGN_PUBLIC)] {
-            let (key, public_key) =
-                (PrivateKey::parse(key, "s3cret").unwrap(), PublicKey::parse(public_key).unwrap());
+            let (key, public_key) = (PrivateKey::parse(key, "s3cret").unwrap(), parse_public(public_key));
             assert_eq!(key.public().id(), public_key.id());
             let signature = key.sign(b"text").unwrap();
             assert!(public_key.verifies(b"text", &signature));
@@ -154,7 +190,7 @@ mod tests {
         assert!(parse_error(COSIGN_KEY, "S3cret").contains("wrong password"));
         assert!(parse_error(OPENSSL_PUBLIC, "").contains("public key"));
         assert!(parse_error(b"", "").contains("no private key"));
-        assert!(PublicKey::parse(OPENSSL_KEY).unwrap_err().hint().unwrap().contains("-pubout"));
-        assert!(PublicKey::parse(b"-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----").is_err());
+        assert!(TrustedKeys::parse(OPENSSL_KEY).unwrap_err().hint().unwrap().contains("-pubout"));
+        assert!(TrustedKeys::parse(b"-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----").is_err());
     }
 }

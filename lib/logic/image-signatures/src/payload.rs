@@ -33,6 +33,8 @@ struct Identity {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Image {
+    /// The example in cosign's specification has a capital letter.
+    #[serde(alias = "Docker-manifest-digest")]
     docker_manifest_digest: String,
 }
 
@@ -74,6 +76,8 @@ mod tests {
         let claim = claim("r.lan/a", &Digest::sha256(b"a")).unwrap();
         assert!(is_for_image(&claim, &Digest::sha256(b"a")));
         assert!(!is_for_image(&claim, &Digest::sha256(b"b")));
+        let capitalized = String::from_utf8_lossy(&claim).replace("docker-manifest", "Docker-manifest");
+        assert!(is_for_image(capitalized.as_bytes(), &Digest::sha256(b"a")));
         let foreign_claim = String::from_utf8(claim).unwrap().replace("cosign container", "atomic container");
         assert!(!is_for_image(foreign_claim.as_bytes(), &Digest::sha256(b"a")));
         assert!(!is_for_image(b"{}", &Digest::sha256(b"a")));

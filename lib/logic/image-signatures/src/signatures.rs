@@ -12,7 +12,7 @@ use registry::{Repository, Result};
 use serde_json::json;
 
 use crate::bundle::{self, BUNDLE_MEDIA_TYPE, BUNDLE_MEDIA_TYPE_PREFIX, SIGN_PREDICATE_TYPE};
-use crate::key::{PrivateKey, PublicKey};
+use crate::key::{PrivateKey, PublicKey, TrustedKeys};
 use crate::payload;
 
 const PAYLOAD_MEDIA_TYPE: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
@@ -56,11 +56,32 @@ impl<'a> Signatures<'a> {
         Self { repository, image, digest }
     }
 
-    /// Checks whether `key` has signed the image, under the `.sig` tag or in a referrer.
+    /// Checks whether a key that is trusted for the image's repository has signed it. Also returns that key.
     ///
     /// # Errors
     /// Fails if the registry does not respond.
-    pub fn verify(&self, key: &PublicKey) -> Result<SignatureStatus> {
+    pub fn verify_trusted(&self, keys: &TrustedKeys) -> Result<(SignatureStatus, Option<PublicKey>)> {
+        let name = format!("{}/{}", self.image.registry, self.image.repository);
+        let keys = keys.for_repository(&name);
+        if keys.is_empty() {
+            self.repository.warn(&format!("no key is trusted for {name}"));
+        }
+        let mut status = SignatureStatus::Unsigned;
+        for key in keys {
+            let Some(key) = key else {
+                self.repository.warn("a trusted key is not an ECDSA key on P-256, and is not used");
+                continue;
+            };
+            status = self.verify(&key)?;
+            if matches!(status, SignatureStatus::Signed(_)) {
+                return Ok((status, Some(key)));
+            }
+        }
+        Ok((status, None))
+    }
+
+    /// Checks whether `key` has signed the image, under the `.sig` tag or in a referrer.
+    fn verify(&self, key: &PublicKey) -> Result<SignatureStatus> {
         let mut status = SignatureStatus::Unsigned;
         if let Some((descriptor, manifest)) = self.read_manifest(&signature_tag(self.digest))? {
             if self.is_signed(&manifest, key)? {
@@ -160,7 +181,7 @@ impl<'a> Signatures<'a> {
         Ok(status)
     }
 
-    /// Returns the time at which the last signature was added, in RFC 3339. It is not itself signed.
+    /// Returns the time at which the first signature was added, in RFC 3339. It is not itself signed.
     ///
     /// # Errors
     /// Fails if the registry does not respond.
@@ -180,6 +201,8 @@ impl<'a> Signatures<'a> {
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let previous_manifest = self.read_manifest(&signature_tag(self.digest))?;
             let mut layers = Vec::new();
+            // The first signature dates the build. A later one, as for a new key, must not make it the newest.
+            let mut signed_at = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
             if let Some((descriptor, manifest)) = &previous_manifest {
                 if self.is_signed(manifest, &key.public())? {
                     if manifest.subject.is_some() {
@@ -188,12 +211,16 @@ impl<'a> Signatures<'a> {
                     return Ok(SignatureStatus::Signed(descriptor.digest.clone()));
                 }
                 layers.clone_from(&manifest.layers);
+                if let Some(first_signed_at) = manifest.annotations.get(CREATED_ANNOTATION) {
+                    signed_at.clone_from(first_signed_at);
+                }
             }
             layers.push(layer.clone());
             // The next iteration checks that no concurrent writer has overwritten this write.
             self.write_signature_manifest(
                 image,
                 layers,
+                signed_at,
                 previous_manifest.map(|(descriptor, _)| descriptor.digest).as_ref(),
             )?;
         }
@@ -243,6 +270,7 @@ impl<'a> Signatures<'a> {
         &self,
         image: Option<&Descriptor>,
         layers: Vec<Descriptor>,
+        signed_at: String,
         previous_digest: Option<&Digest>,
     ) -> Result<()> {
         let digests: Vec<_> = layers.iter().map(|layer| layer.digest.as_str()).collect();
@@ -260,10 +288,7 @@ impl<'a> Signatures<'a> {
             config: config_descriptor,
             layers,
             subject: image.cloned(),
-            annotations: BTreeMap::from([(
-                CREATED_ANNOTATION.to_owned(),
-                humantime::format_rfc3339_millis(SystemTime::now()).to_string(),
-            )]),
+            annotations: BTreeMap::from([(CREATED_ANNOTATION.to_owned(), signed_at)]),
         })?;
         let manifest_descriptor = Descriptor::from_content(media_type::MANIFEST, &manifest);
         self.repository.push_manifest(

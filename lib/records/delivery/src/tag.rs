@@ -28,4 +28,8 @@ pub struct TagChoice {
     /// Error code if no tag was selected: `no_match`, `older`, `no_series`, `no_date`, `too_many`, `not_found`,
     /// `denied`, `timeout`, `remote`, …; otherwise null.
     pub error: Option<String>,
+    /// The releases, as `TAG@DIGEST`, that were passed over because they were rolled back or are older than one that
+    /// was; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held_back: Vec<String>,
 }

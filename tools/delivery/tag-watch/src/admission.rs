@@ -45,10 +45,13 @@ impl TagSelector<'_> {
         let names_it = |name: &String| name == tag || name == digest.as_str();
         let is_running = self.choice.current.as_ref().is_some_and(names_it);
         let is_rolled_back = options.rolled_back.iter().any(names_it);
-        if is_rolled_back || self.rolled_back_at.is_some() && !is_running {
-            let created = self.image_info(repository, digest.as_str())?.creation_rank();
-            if is_rolled_back || created <= self.rolled_back_at {
-                self.rolled_back_at = self.rolled_back_at.take().max(created);
+        if is_rolled_back || !self.rolled_back.is_empty() && !is_running {
+            let info = self.image_info(repository, digest.as_str())?;
+            if is_rolled_back || !self.rolled_back.iter().all(|bad| info.is_later_than(bad)) {
+                self.choice.held_back.push(format!("{tag}@{digest}"));
+                if is_rolled_back {
+                    self.rolled_back.push(info);
+                }
                 return Ok(Some("rolled_back"));
             }
         }
@@ -56,7 +59,7 @@ impl TagSelector<'_> {
             return Ok(Some("platform"));
         }
         if let Some(key) = options.key {
-            let status = Signatures::new(repository.clone(), self.image, digest).verify(key)?;
+            let (status, _) = Signatures::new(repository.clone(), self.image, digest).verify_trusted(key)?;
             if !matches!(status, SignatureStatus::Signed(_)) {
                 cli::warn(format!("{}:{tag}: the key has not signed it", self.choice.image));
                 return Ok(Some("unsigned"));

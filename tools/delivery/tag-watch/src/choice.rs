@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use cli::Error;
 use delivery_records::TagChoice;
-use image_signatures::PublicKey;
+use image_signatures::TrustedKeys;
 use oci::{Platform, Reference};
 use registry::{Permission, Registries, Repository};
 
@@ -19,9 +19,11 @@ pub(crate) struct SelectOptions<'a> {
     pub(crate) registries: &'a Registries,
     pub(crate) rules: &'a Rules,
     pub(crate) platform: Option<&'a Platform>,
-    pub(crate) key: Option<&'a PublicKey>,
+    pub(crate) key: Option<&'a TrustedKeys>,
     /// Tags and digests.
     pub(crate) rolled_back: &'a [String],
+    /// The time at which the running image was released.
+    pub(crate) running_since: Option<SystemTime>,
     pub(crate) allow_downgrade: bool,
     pub(crate) any_series: bool,
     pub(crate) max_inspect: usize,
@@ -82,8 +84,8 @@ pub(crate) struct TagSelector<'a> {
     pub(crate) state: &'a mut ImageState,
     /// The image metadata that earlier runs have cached.
     pub(crate) previous_info: BTreeMap<String, ImageInfo>,
-    /// The creation of the latest rolled-back release among the candidates that were tried.
-    pub(crate) rolled_back_at: Option<Rank>,
+    /// The rolled-back releases among the candidates that were tried.
+    pub(crate) rolled_back: Vec<ImageInfo>,
 }
 
 impl TagSelector<'_> {
@@ -132,11 +134,7 @@ impl TagSelector<'_> {
         let mut candidates = self.candidates(tags, series.as_ref());
         let running_rank = if self.options.rules.strategy == Strategy::Newest {
             candidates = self.with_creation_times(repository, candidates)?;
-            current_tag
-                .as_deref()
-                .map(|tag| self.creation_time(repository, tag))
-                .transpose()?
-                .and_then(Result::ok)
+            self.running_creation_time(repository)?
         } else {
             current_tag.as_deref().and_then(|tag| self.options.rules.rank_current(tag))
         };
@@ -213,6 +211,36 @@ impl TagSelector<'_> {
             return Ok(());
         }
         if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) }
+    }
+
+    /// Returns the time that a candidate must not be older than. Fails if the running image is gone and its time is
+    /// unknown, since any candidate might then be a downgrade.
+    fn running_creation_time(&mut self, repository: &Repository) -> Result<Option<Rank>, SelectError> {
+        let Some(tag) = self.choice.current.clone() else { return Ok(None) };
+        let pinned_digest = self.image.digest.as_ref().map(ToString::to_string);
+        for version in pinned_digest.iter().chain([&tag]) {
+            match self.creation_time(repository, version)? {
+                Ok(rank) => return Ok(Some(rank)),
+                Err("gone" | "withheld") => {}
+                Err(_) => return Ok(None),
+            }
+        }
+        // A word such as `unreleased` only holds the place of the first release.
+        let is_placeholder = pinned_digest.is_none() && !tag.contains(|c: char| c.is_ascii_digit());
+        if is_placeholder || self.options.allow_downgrade {
+            return Ok(None);
+        }
+        if let Some(time) = self.options.running_since {
+            cli::warn(format!("{}:{tag} is running, but the registry no longer has it", self.choice.image));
+            return Ok(Some(Rank::CreatedAt(time, None)));
+        }
+        Err(SelectError::NoTag {
+            code: "no_date",
+            reason: format!(
+                "{tag} is running, but the registry no longer has it, so any other tag may be older"
+            ),
+            hint: "give the time of its release with --running-since, or use --allow-downgrade",
+        })
     }
 
     /// Whether the running version stays because its successors are not admitted.

@@ -29,6 +29,14 @@ impl ImageInfo {
         built_at.or_else(|| parse_system_time(self.first_seen_at.as_deref()?))
     }
 
+    /// Whether the image was created or signed after another. A reproducible build has the date of its commit, which
+    /// on a maintenance branch may be the older one.
+    pub(crate) fn is_later_than(&self, other: &Self) -> bool {
+        let signed_at = |info: &Self| parse_system_time(info.reproducible.as_ref()?.signed_at.as_deref()?);
+        let is_signed_later = signed_at(self).zip(signed_at(other)).is_some_and(|(own, other)| own > other);
+        is_signed_later || other.creation_rank().is_none() || self.creation_rank() > other.creation_rank()
+    }
+
     /// Returns the image's place in the order of creation.
     pub(crate) fn creation_rank(&self) -> Option<Rank> {
         let bounds = self.reproducible.as_ref();

@@ -21,7 +21,7 @@
 //!   is not a version.
 //! - `numeric`: the highest number, such as a date or a build number; also for `1.2.3.10`.
 //! - `lexical`: the last in alphabetical order.
-//! - `newest`: the latest creation time. Among reproducible builds of one commit, the one that was signed last, or else has the
+//! - `newest`: the latest creation time. Among reproducible builds of one commit, the one whose first signature is the latest, or else has the
 //!   newest base.
 //! - `digest`: a new image behind the same tag. Give the running image as `NAME:TAG@DIGEST`.
 //!
@@ -60,8 +60,8 @@
 //! running tag is all that is left and does not verify either, it stays, and `digest` is null. Deploy the record's
 //! `digest`: a tag can move after the check.
 //!
-//! `--rolled-back` passes over a release, and over the lower ones that were created before it. A later fix is
-//! selected even if its version is lower.
+//! `--rolled-back` passes over a release, and over the lower ones that were created and signed before it. A later
+//! fix is selected even if its version is lower. The record's `held_back` names these tags.
 //!
 //! # Constraints
 //! As in Helm, Flux and Argo CD: `^1.4`, `~1.4.2`, `>=1.4 <2`, `1.x || 3.x`, `1.1 - 2`, `!=1.4.3`. The
@@ -72,6 +72,9 @@
 //! The running tag is the one given with the image, or else `--current`, or else the result of the previous
 //! run (`--state`). It is kept if the best tag is the same version or an older one. If the registry does not
 //! answer, `selected` is the running tag. A tag with a missing part, such as `v`, `main-` or `null`, is refused.
+//!
+//! If `newest` finds the running image neither by its digest nor by its tag, it has no time to compare with, and selects
+//! nothing (`no_date`). With `--running-since`, it selects an image that was created after that time.
 //!
 //! The state is kept for each series: each strategy, set of rules and series of a given tag has its own entry
 //! in the file.
@@ -105,7 +108,7 @@ use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
 use delivery_records::TagChoice;
 use fault::{FaultKind, SecretRef};
-use image_signatures::PublicKey;
+use image_signatures::TrustedKeys;
 use oci::{Digest, Platform, Reference};
 use regex::Regex;
 use registry::login::RegistryConfig;
@@ -155,12 +158,15 @@ struct Args {
     /// Allow only images that are at least this old, such as 3d
     #[arg(long, value_name = "DURATION")]
     min_age: Option<cli::Duration>,
-    /// Allow only images that this public key has signed
+    /// Allow only images that a public key of this file has signed
     #[arg(long, value_name = "FILE|env:NAME", value_parser = registry_options::parse_key_source)]
     key: Option<SecretRef>,
     /// Pass over this release, which was rolled back; may be repeated
     #[arg(long, value_name = "TAG|DIGEST")]
     rolled_back: Vec<String>,
+    /// When the running image was released; for --strategy newest, if the registry no longer has it
+    #[arg(long, value_name = "TIME")]
+    running_since: Option<cli::Timestamp>,
     /// Exit with status 1 if another tag should run
     #[arg(long)]
     check: bool,
@@ -254,6 +260,7 @@ impl ImageArg {
             skipped: BTreeMap::new(),
             changed: false,
             error: None,
+            held_back: Vec::new(),
         }
     }
 }
@@ -268,10 +275,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let registry_config = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
     let registries = registry::Registries::new(registry_config).context("reading arguments")?;
     let key = args.key.as_ref().map(cli::read_secret_bytes).transpose()?;
-    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().context("reading --key")?;
+    let key = key.map(|pem| TrustedKeys::parse(&pem)).transpose().context("reading --key")?;
     let options = SelectOptions {
         key: key.as_ref(),
         rolled_back: &args.rolled_back,
+        running_since: args.running_since.map(Into::into),
         registries: &registries,
         rules: &rules,
         platform: args.require_platform.as_ref(),
@@ -298,7 +306,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 choice: &mut choice,
                 state: saved_state,
                 previous_info,
-                rolled_back_at: None,
+                rolled_back: Vec::new(),
             }
             .run()
         };

@@ -7,8 +7,8 @@
 //! $ img-sign verify --key cosign.pub registry.lan/team/app@sha256:97fc… && kubectl apply -f app.yaml
 //! ```
 //!
-//! `verify` exits with status 0 if this key has signed the image. It checks the key alone, without a
-//! transparency log or other services.
+//! `verify` exits with status 0 if a key of the file has signed the image. It checks the keys alone, without a
+//! transparency log or other services. So `cosign verify` needs `--insecure-ignore-tlog` for these signatures.
 //!
 //! The image must be named by its digest, because a tag can move to another image:
 //!
@@ -29,6 +29,20 @@
 //!
 //! `--key env:NAME` reads the key from a variable.
 //!
+//! # Several keys
+//! The file for `verify` can hold several public keys, and one signature is enough. A line `repositories:` with
+//! patterns limits the keys after it, up to the next such line. Keys before the first one are trusted everywhere.
+//! tag-watch(1), helm-bump(1) and vulndb-build(1) read the same file.
+//!
+//! ```text
+//! repositories: registry.lan/shop/* registry.lan/base/java
+//! -----BEGIN PUBLIC KEY-----
+//! …
+//! repositories: registry.lan/search/*
+//! -----BEGIN PUBLIC KEY-----
+//! …
+//! ```
+//!
 //! # Signatures
 //! They are stored beside the image in two formats: a bundle for cosign 3, and the tag `sha256-HEX.sig`
 //! for older versions. `verify` accepts either. Signatures of other keys stay, and signing again with
@@ -41,7 +55,7 @@
 //! warning says so. To sign an image before any tag names it, use `img-push --sign-key`.
 //!
 //! # Exit status
-//! 0 the image is signed; 1 (`verify`) there is no signature (`unsigned`), or none of this key
+//! 0 the image is signed; 1 (`verify`) there is no signature (`unsigned`), or none of a trusted key
 //! (`invalid`); 2 invalid arguments, a wrong key or password, no such image, or access denied; 3 the
 //! registry does not answer: try again.
 
@@ -51,7 +65,7 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
 use fault::SecretRef;
 use image_records::Signature;
-use image_signatures::{PrivateKey, PublicKey, SignatureStatus, Signatures};
+use image_signatures::{PrivateKey, SignatureStatus, Signatures, TrustedKeys};
 use oci::{Digest, Reference};
 use registry::{Permission, Registries, Repository};
 
@@ -115,11 +129,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             (private_key.public().id(), status)
         }
         Command::Verify { .. } => {
-            let public_key = PublicKey::parse(&pem).context(context)?;
+            let keys = TrustedKeys::parse(&pem).context(context)?;
             let signatures = Signatures::new(target.repository(Permission::Pull)?, &target.image, digest);
-            let status =
-                signatures.verify(&public_key).map_err(|error| target.registry_error("verifying", error))?;
-            (public_key.id(), status)
+            let (status, signer) = signatures
+                .verify_trusted(&keys)
+                .map_err(|error| target.registry_error("verifying", error))?;
+            (signer.map_or_else(|| keys.first_id(), |key| key.id()), status)
         }
     };
     let (signature_digest, error) = match status {

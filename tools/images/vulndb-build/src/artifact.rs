@@ -14,7 +14,7 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use image_records::VulnerabilityDatabase;
-use image_signatures::{PrivateKey, PublicKey, SignatureStatus, Signatures};
+use image_signatures::{PrivateKey, SignatureStatus, Signatures, TrustedKeys};
 use oci::{Descriptor, Manifest, Reference, VerifyingReader, media_type, to_json};
 use registry::{Permission, Registries};
 
@@ -75,7 +75,7 @@ pub(crate) fn pull(
     registries: &Registries,
     reference: &Reference,
     path: &Path,
-    key: Option<&PublicKey>,
+    key: Option<&TrustedKeys>,
 ) -> Result<Option<VulnerabilityDatabase>> {
     let context = format!("pulling {reference}");
     let to_error = |error: registry::Error| registry_options::registry_error(&context, error.code(), error);
@@ -84,7 +84,8 @@ pub(crate) fn pull(
     let source = source.ok_or_else(|| Error::invalid(&context, "there is no such tag or digest"))?;
     let digest = &source.root.digest;
     if let Some(key) = key {
-        let status = Signatures::new(repository.clone(), reference, digest).verify(key).map_err(to_error)?;
+        let (status, _) =
+            Signatures::new(repository.clone(), reference, digest).verify_trusted(key).map_err(to_error)?;
         if !matches!(status, SignatureStatus::Signed(_)) {
             cli::warn(format!("{context}: this key has not signed it: {} is unchanged", path.display()));
             return Ok(None);

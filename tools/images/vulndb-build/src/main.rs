@@ -112,7 +112,7 @@ use cli::{Answer, Context, Error};
 use fault::{FaultKind, SecretRef};
 use files::Attributes;
 use image_records::VulnerabilityDatabase;
-use image_signatures::{PrivateKey, PublicKey};
+use image_signatures::{PrivateKey, TrustedKeys};
 use oci::Reference;
 use registry::Registries;
 
@@ -217,7 +217,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let path = cli::cache_path(args.output.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let Some(reference) = &args.pull else { return build(args, &path, out) };
     let key = args.key.as_ref().map(cli::read_secret_bytes).transpose()?;
-    let key = key.map(|pem| PublicKey::parse(&pem)).transpose().context("reading --key")?;
+    let key = key.map(|pem| TrustedKeys::parse(&pem)).transpose().context("reading --key")?;
     create_default_dir(args, &path)?;
     let Some(record) = artifact::pull(&registries(args)?, reference, &path, key.as_ref())? else {
         return Ok(Answer::No);

@@ -14,6 +14,7 @@ use crate::run::{Outcome, Run, Verb};
 pub(super) const ADDON: &str = "image-updates";
 const NAMESPACE: &str = "bareplane-updates";
 const TIMEOUT_S: u32 = 60;
+const MAX_KEY_FILE_BYTES: u64 = 4 << 20;
 
 pub(super) struct Updates;
 
@@ -51,11 +52,16 @@ impl Part<Up> for Updates {
     }
 }
 
-/// Returns the public keys of a file, and nothing else of it.
-fn read_public_key(path: &str) -> cli::Result<String> {
-    let keys =
-        x509::read_file(path.as_ref(), x509::PublicKey::parse_all).context("reading the public key")?;
-    Ok(keys.iter().map(x509::PublicKey::to_pem).collect())
+/// Returns the public keys of a file that may sign an image, and nothing else of it.
+fn read_public_keys(path: &str, image: &str) -> cli::Result<String> {
+    let context = format!("reading the public key {path}");
+    let content = files::read(path.as_ref(), MAX_KEY_FILE_BYTES).context(&context)?;
+    let mut keys = trusted_keys::parse(&content).context(&context)?;
+    keys.retain(|trusted| trusted.is_trusted_for(image));
+    if keys.is_empty() {
+        return Err(cli::Error::invalid(context, format!("no key is trusted for {image}")));
+    }
+    Ok(keys.iter().map(|trusted| trusted.key.to_pem()).collect())
 }
 
 /// Returns the manifest of the job that runs image-update(1). The job gets no credentials for Kubernetes, and of
@@ -76,8 +82,9 @@ fn update_job(platform: &Platform) -> cli::Result<Value> {
     }
     let mut updates = platform.image_updates.clone();
     let images = updates.iter_mut().flat_map(|updates| &mut updates.images);
-    for (index, path) in images.filter_map(|image| image.public_key.as_mut()).enumerate() {
-        data.insert(format!("key-{index}"), BASE64.encode(read_public_key(path)?.as_bytes()).into());
+    let key_files = images.filter_map(|image| Some((&image.name, image.public_key.as_mut()?)));
+    for (index, (image, path)) in key_files.enumerate() {
+        data.insert(format!("key-{index}"), BASE64.encode(read_public_keys(path, image)?.as_bytes()).into());
         *path = format!("/settings/key-{index}");
     }
     let updates = json!(updates);

@@ -1,0 +1,148 @@
+//! Reads a file of public keys, each of which is trusted for some image repositories.
+//!
+//! A line `repositories: PATTERN…` limits the keys after it, up to the next such line. A key before the first one is
+//! trusted for all repositories, so a plain key file is valid too. [`parse`] returns each [`TrustedKey`].
+
+use fault::{Fault, FaultKind};
+use x509::PublicKey;
+
+/// A public key with the repositories that it may sign.
+#[derive(Clone, Debug)]
+pub struct TrustedKey {
+    /// The key.
+    pub key: PublicKey,
+    /// Patterns of repositories with their registry; empty for all.
+    repositories: Vec<String>,
+}
+
+/// The reason why a file of keys is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The file, or the part after a line `repositories:`, has no public key.
+    #[error(transparent)]
+    Key(#[from] x509::Error),
+    /// A line that limits keys is malformed. Ignoring it would trust them for everything.
+    #[error("line {0}: expected `repositories:` and patterns such as registry.lan/shop/*, without a tag")]
+    Scope(usize),
+}
+
+impl Fault for Error {
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::Key(error) => error.hint(),
+            Self::Scope(_) => None,
+        }
+    }
+}
+
+impl TrustedKey {
+    /// Whether the key may sign the images of a repository, such as `registry.lan/shop/api`.
+    pub fn is_trusted_for(&self, repository: &str) -> bool {
+        self.repositories.is_empty()
+            || self.repositories.iter().any(|pattern| values::wildcard::matches(pattern, repository))
+    }
+}
+
+/// Returns the keys of a file: at least one.
+///
+/// # Errors
+/// Fails if there is no public key, or a line `repositories:` is malformed or has no key after it.
+pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
+    // This drops a byte order mark and the zeros of UTF-16, and turns a no-break space into a space.
+    let to_ascii = |byte: &u8| match byte {
+        1..=0x7f => Some(char::from(*byte)),
+        0xa0 => Some(' '),
+        _ => None,
+    };
+    let text: String = content.iter().filter_map(to_ascii).collect();
+    let mut sections = vec![(Vec::new(), String::new())];
+    let mut is_in_block = false;
+    for (index, line) in text.split('\n').enumerate() {
+        // Files that are joined without a line end have the next line after the end of a block.
+        let (block_end, rest) = match line.split_once("KEY-----") {
+            Some((start, _)) if start.contains("-----END ") => line.split_at(start.len() + "KEY-----".len()),
+            _ => ("", line),
+        };
+        is_in_block &= !line.contains("-----END ");
+        let is_scope = !is_in_block && rest.trim().to_ascii_lowercase().starts_with("repo");
+        is_in_block |= rest.contains("-----BEGIN ") && !rest.contains("-----END ");
+        if let Some((_, section)) = sections.last_mut() {
+            section.extend([if is_scope { block_end } else { line }, "\n"]);
+        }
+        if is_scope {
+            sections.push((parse_scope(rest).ok_or(Error::Scope(index + 1))?, String::new()));
+        }
+    }
+    if sections.len() == 1 {
+        return keys_of(content, &[]);
+    }
+    let mut keys = Vec::new();
+    for (repositories, section) in &sections {
+        if !repositories.is_empty() || section.contains("-----BEGIN ") {
+            keys.extend(keys_of(section.as_bytes(), repositories)?);
+        }
+    }
+    Ok(keys)
+}
+
+fn keys_of(content: &[u8], repositories: &[String]) -> Result<Vec<TrustedKey>, Error> {
+    let keys = PublicKey::parse_all(content)?.into_iter();
+    Ok(keys.map(|key| TrustedKey { key, repositories: repositories.to_vec() }).collect())
+}
+
+fn parse_scope(line: &str) -> Option<Vec<String>> {
+    let (name, list) = line.split('#').next()?.split_once(':')?;
+    let words = list.split([' ', '\t', '\r', ',']).filter(|word| !word.is_empty());
+    let patterns: Vec<_> = words.map(|word| word.trim_matches(['"', '\'']).to_owned()).collect();
+    let is_valid = |pattern: &String| {
+        pattern == "*"
+            || pattern.split_once('/').is_some_and(|(_, path)| !path.is_empty() && !path.contains([':', '@']))
+    };
+    let is_known = name.trim().eq_ignore_ascii_case("repositories");
+    (is_known && !patterns.is_empty() && patterns.iter().all(is_valid)).then_some(patterns)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = include_str!("../../../logic/image-signatures/tests/keys/openssl.pub");
+
+    fn trust(content: &[u8], repository: &str) -> Vec<bool> {
+        parse(content).unwrap().iter().map(|key| key.is_trusted_for(repository)).collect()
+    }
+
+    #[test]
+    fn a_scope_limits_the_keys_up_to_the_next_one() {
+        let text = format!(
+            "{KEY}repositories: r.lan/shop/*, r.lan/a # team\n{KEY}{KEY}repositories: r.lan/search/*\n{KEY}"
+        );
+        assert_eq!(trust(text.as_bytes(), "r.lan/shop/api"), [true, true, true, false]);
+        assert_eq!(trust(text.as_bytes(), "r.lan/search/api"), [true, false, false, true]);
+        assert_eq!(trust(text.as_bytes(), "r.lan/shopping/api"), [true, false, false, false]);
+    }
+
+    #[test]
+    fn a_scope_holds_however_the_file_was_saved_or_joined() {
+        let text = format!("repositories:\u{a0}r.lan/a\n{}repositories: r.lan/b\n{KEY}", KEY.trim_end());
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf16: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in [text.as_bytes(), windows.as_bytes(), &utf16] {
+            assert_eq!(trust(content, "r.lan/a"), [true, false]);
+        }
+    }
+
+    #[test]
+    fn a_mistyped_scope_is_an_error() {
+        for line in
+            ["repository: r.lan/a", "repositories r.lan/a", "repositories:", "repositories: r.lan/a:1"]
+        {
+            assert!(matches!(parse(format!("{line}\n{KEY}").as_bytes()), Err(Error::Scope(1))), "{line}");
+        }
+        assert!(parse(format!("{KEY}repositories: r.lan/a\n").as_bytes()).is_err());
+    }
+}
