@@ -21,6 +21,7 @@ NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {
     ("cluster-flow", ChangeCommand): "it passes on the changes of the commands that a flow runs",
     ("cluster-verify", ScheduledCommand): "every run prints all problems; --state only has recent counters",
     ("dag-render", ScheduledCommand): "--state is written into the DAG, for the commands that Airflow runs",
+    ("image-update", ChangeCommand): "it passes on the changes of chart-push; delivery/release-histories repeats it in random histories",
     ("node-roll", ChangeCommand): "it runs any step and manages no state of a document; its unit tests kill it before each change",
     ("node-step", ChangeCommand): "it runs single steps of the flows, without a journal; the flows' tests repeat them",
     ("spark-render", ScheduledCommand): "--checkpoint is written into the job, for Spark",

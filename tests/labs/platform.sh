@@ -14,7 +14,7 @@ LAB_VIP=10.77.0.100
 [ -z "${CALICO:-}" ] || CALICO_VERSION=$(sed -n 's|.*image: .*/node:||p' "$CALICO/calico.yaml" | sort -u)
 PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
   es-setup es-query kibana-objects fluentd-render journal-tail log-tail log-parse kube-enrich efk-ship vulndb-build img-build img-label
-  img-sbom img-scan scan-gate img-push img-sign tag-watch chart-push helm-bump argo-app argo-wait rollout-check
+  img-sbom img-scan scan-gate img-push img-sign image-update tag-watch chart-push helm-bump argo-app argo-wait rollout-check
   backup-store os-audit os-harden)
 
 need_platform() {

@@ -38,6 +38,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<delivery_records::Build>("build"),
         named_schema::<delivery_records::ChartPush>("chart-push"),
         named_schema::<delivery_records::ChartImage>("chart-image"),
+        named_schema::<delivery_records::ChartRelease>("chart-release"),
         named_schema::<delivery_records::ChartValue>("chart-value"),
         named_schema::<delivery_records::HookEvent>("hook-event"),
         named_schema::<delivery_records::LintCounts>("lint"),

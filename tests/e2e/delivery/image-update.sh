@@ -27,7 +27,7 @@ jq -n --arg registry "$REGISTRY" --arg work "$WORK" --arg user "$REGISTRY_USER" 
   logins: {registry: {$user, password: "env:REGISTRY_PASSWORD", ca_file: "\($work)/ca.crt"}},
   image_updates: {images: [{name: "\($registry)/shop/gone", file: "api.yaml"}, {name: "\($registry)/shop/api", file: "api.yaml", constraint: "^1"},
     {name: "\($registry)/shop/web", file: "values.yaml", chart: "Chart.yaml"}]}}' >settings.json
-update() { "$ROOT/scripts/image-update" --settings settings.json "$@"; }
+update() { image-update --settings settings.json "$@"; }
 commits() { git -C charts.git rev-list --count main; }
 
 expect 1 update --plan

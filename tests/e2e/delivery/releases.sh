@@ -28,7 +28,7 @@ builds=0
 update() {
   jq -n --arg name "$image" --arg file $values --arg work "$WORK" '{endpoints: {charts: "\($work)/git/charts.git"},
     image_updates: {images: [{$name, $file, public_key: "\($work)/own.pub", '"${2:-}"'}]}}' >settings.json
-  expect "$1" "$ROOT/scripts/image-update" --settings settings.json
+  expect "$1" image-update --settings settings.json
 }
 # assert_runs TAG [FILE]: by what Helm renders.
 assert_runs() {
@@ -44,6 +44,7 @@ create_repository charts
 sed -i "s|repository: nginx|repository: $image|" charts/$values
 sed -i 's/^appVersion.*/appVersion: "1.3.0"/' charts/basket/Chart.yaml
 echo 'image: {tag: 1.3.0}' >charts/basket/values-live.yaml
+{ echo "repositories: $image" && cat own.pub; } >charts/trusted-keys.pem
 commit_and_push charts start
 publish 1.3.0 own
 expect 2 guide promote
@@ -65,18 +66,24 @@ update 1 && assert_runs 1.4.0
 proved "no unsigned or foreign image is committed, not even under the running tag; a signed rebuild is"
 
 expect 0 guide promote
+expect 2 edit --history -- helm-bump release --image "$image:1.4.2" basket/values-live.yaml
+assert_stderr 'no key that is trusted'
 publish 1.4.3 own && publish 1.5.0 own
 update 0 && assert_runs 1.5.0 && assert_runs 1.4.0 basket/values-live.yaml
 expect 0 guide promote && assert_runs 1.5.0 basket/values-live.yaml
 for _ in 1 2; do expect 0 guide rollback && assert_runs 1.4.0 basket/values-live.yaml; done
-expect 2 edit -- helm-bump rollback --image "$image" $values
+expect 2 edit -- helm-bump release --image "$image:1.4.3" $values
 assert_stderr --history
 expect 2 edit --history -- helm-bump rollback --image "$image:9.9.9" $values
 proved "the guide's commands promote and roll back by digest, and can be repeated"
 
-expect 0 edit --history -- helm-bump rollback --image "$image" $values
+expect 0 edit -- helm-bump rollback --image "$image" $values
 expect 0 img-push "$image:1.5.0" "$image:1.5.1"
-for _ in 1 2 3; do update 0 && assert_runs 1.4.0; done
+for _ in 1 2 3; do
+  update 0 && assert_runs 1.4.0
+  assert_stderr '1.5.1 is held back: 1.5.0 is withdrawn'
+  assert_stderr '1.4.3 is held back: it is older than the withdrawn 1.5.0'
+done
 publish 1.4.4 own
 update 0 && assert_runs 1.4.4
 proved "neither the bad image nor the build before it comes back; a later fix is taken"
@@ -86,12 +93,13 @@ update 0 && assert_runs 1.6.0
 git -C charts revert --no-commit HEAD && commit_and_push charts revert
 update 0 && assert_runs 1.4.4
 for tag in 1.4.0 old; do
-  expect 0 edit --history -- helm-bump rollback --image "$image" $values
-  [ $tag != old ] || digests[1.4.0]=$good
+  name=$image
+  [ $tag != old ] || { name=$image@${digests[1.4.0]} && digests[1.4.0]=$good; }
+  expect 0 edit --history -- helm-bump rollback --image "$name" $values
   assert_runs 1.4.0
 done
 update 0 && assert_runs 1.4.0
-proved "a git revert stays; further rollbacks pass over bad releases, and undo a rebuild"
+proved "a git revert stays; further rollbacks pass over bad releases, and undo a rebuild that they name"
 
 git -C charts mv basket/values-{live,prod}.yaml && commit_and_push charts rename
 expect 0 helm-bump history --image "$image" charts/basket/values-prod.yaml
@@ -99,4 +107,31 @@ assert_records 'map([.tag, .rolled_back]) == [["1.3.0", false], ["1.4.0", false]
 publish build-9 own && publish build-10 own
 expect 0 tag-watch --strategy newest --allow build "$image:build-9"
 assert_records '.[0].selected == "build-10"'
-proved "the history survives a rename; of two builds of a commit, the later one is the newest"
+for tag in build-10 build-9; do expect 0 img-sign sign --key other.key "$image@${digests[$tag]}"; done
+expect 0 tag-watch --strategy newest --allow build "$image:build-10"
+assert_records '.[0].selected == "build-10"'
+proved "the history survives a rename; of two builds of a commit, the later one is the newest, also after a new signature"
+
+publish 2.1.0 own
+update 0 && assert_runs 2.1.0
+expect 0 edit -- helm-bump rollback --image "$image:2.1.0" $values
+expect 0 img-build --source-date-epoch 1600000000 -o oci:image:1 app
+expect 0 img-push --sign-key own.key oci:image:1 "$image:2.0.1"
+digests[2.0.1]=$(jq -rs '.[0].digest' "$OUT")
+update 0 && assert_runs 2.0.1
+proved "a fix that is published after a rollback is taken, although its commit is older"
+
+# tags_of_releases: prints their number.
+tags_of_releases() { curl -fs "http://$PLAIN_REGISTRY/v2/shop/basket/tags/list" | jq '[.tags[] | select(endswith(".release"))] | length'; }
+publish 2.2.0 own
+count=$(tags_of_releases)
+expect 1 image-update plan --settings settings.json
+[ "$(tags_of_releases)" = "$count" ] || fail "a plan has written to the registry"
+mkdir charts/apps charts/eu
+echo 'image: {repository: '"$image"'}' >charts/eu/values.yaml
+echo 'spec: {source: {path: basket, helm: {valueFiles: [../eu/values.yaml]}}}' >charts/apps/eu.yaml
+commit_and_push charts "an environment outside the chart"
+update 0 && assert_runs 2.2.0
+assert_stderr 'eu/values.yaml has no version of its own'
+[ "$(tags_of_releases)" = $((count + 1)) ] || fail "the release has no tag of its own"
+proved "a plan tags nothing, a release does; an Argo CD application that follows the edited file is named"

@@ -8,8 +8,8 @@ cd "$WORK"
 trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
 registry_up "$WORK"
 mkdir -p bin/lib && chmod a+x .
-cp "$ROOT"/scripts/{platform-images,image-update} bin && cp "$ROOT/scripts/lib/common.sh" bin/lib
-for name in inventory img-{build,push} log-{tail,parse} kube-enrich efk-ship tag-watch chart-push helm-bump; do cp "$BAREPLANE_BIN/$name" bin; done
+cp "$ROOT/scripts/platform-images" bin && cp "$ROOT/scripts/lib/common.sh" bin/lib
+for name in inventory img-{build,push} log-{tail,parse} kube-enrich efk-ship image-update tag-watch chart-push helm-bump; do cp "$BAREPLANE_BIN/$name" bin; done
 expect 0 bareplane init --full
 [ -s scan-policy.yaml ] || fail "init has written no policy"
 sed -i "/^    registry.lan:/d; s|registry.lan|$REGISTRY|; s|/etc/bareplane|$WORK|; s|^  registry: {|&user: ci, password: 'env:REGISTRY_PASSWORD', |" platform.yaml

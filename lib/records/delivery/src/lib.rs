@@ -17,7 +17,7 @@ mod tests;
 
 pub use app::{App, BadResource};
 pub use build::{Build, BuildResult};
-pub use chart::{ChartImage, ChartValue};
+pub use chart::{ChartImage, ChartRelease, ChartValue};
 pub use chart_push::ChartPush;
 pub use gate::{GateCondition, QualityGate};
 pub use hook::{HookEvent, HookState};

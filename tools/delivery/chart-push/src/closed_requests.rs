@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use fault::{FailureReason, FaultKind};
 
-use crate::git::{Git, History};
+use crate::git::{Git, History, without_release_logs};
 use crate::merge_request::MergeRequest;
 
 /// The hashes of a file's changed lines.
@@ -75,7 +75,7 @@ fn commit_id(request: &MergeRequest) -> Option<&str> {
 
 /// Fetches the last commit of a request; returns `None` if the server no longer offers it.
 fn fetch_head(git: &Git, request: &MergeRequest) -> Result<Option<String>, FailureReason> {
-    let (head_ref, branch_ref) = (request.head_ref(), format!("refs/heads/{}", request.source_branch));
+    let (head_ref, branch_ref) = (request.head_ref.clone(), format!("refs/heads/{}", request.source_branch));
     for revision in commit_id(request).into_iter().chain([head_ref.as_str(), &branch_ref]) {
         match git.fetch_revisions(&[revision]) {
             // A later request may have reused the name of the branch.
@@ -96,7 +96,7 @@ fn fetch_head(git: &Git, request: &MergeRequest) -> Result<Option<String>, Failu
 /// nothing else has changed.
 fn essential_changes(git: &Git, edit: [&str; 2]) -> Result<Vec<(String, Changes)>, FailureReason> {
     let (mut all, mut essential) = (Vec::new(), Vec::new());
-    for file in git.changed_files(&edit)? {
+    for file in without_release_logs(&git.changed_files(&edit)?) {
         let [mut before, mut after] = edit.map(|commit| read_file(git, commit, &file));
         all.push((file.clone(), changed_lines(&before, &after)));
         if file.rsplit('/').next() == Some("Chart.yaml") {

@@ -54,7 +54,13 @@ pub(crate) struct Git<'a> {
 
 impl Git<'_> {
     pub(crate) fn init(&self) -> Result<(), FailureReason> {
-        self.run_local(&["init", "--quiet"]).map(drop)
+        self.run_local(&["init", "--quiet"])?;
+        // Both sides of a merge request append to a release log, and both lines are true.
+        let info = self.dir.join(".git/info");
+        let attributes = format!("*{} merge=union\n", release_log::SUFFIX);
+        std::fs::create_dir_all(&info)
+            .and_then(|()| std::fs::write(info.join("attributes"), attributes))
+            .map_err(|error| FailureReason::unavailable("git", format!("preparing the clone: {error}")))
     }
 
     /// Fails if Git accepts no branch of this name.
@@ -135,6 +141,11 @@ impl Git<'_> {
         self.run_local(&["reset", "--soft", base])?;
         self.run_local(&["add", "--all"])?;
         self.changed_files(&["--cached"])
+    }
+
+    /// Returns a text that is equal for equal staged files, apart from release logs.
+    pub(crate) fn staged_content(&self) -> Result<String, FailureReason> {
+        self.run_local_text(&["ls-files", "--stage", "--", &format!(":!*{}", release_log::SUFFIX)])
     }
 
     /// Returns the names of the files that `git diff` shows with these arguments.
@@ -280,6 +291,12 @@ impl Git<'_> {
             }
         }
     }
+}
+
+/// Leaves out the release logs, unless nothing else has changed. They only describe the change, with its time.
+pub(crate) fn without_release_logs(files: &[String]) -> Vec<String> {
+    let others: Vec<_> = files.iter().filter(|file| !file.ends_with(release_log::SUFFIX)).cloned().collect();
+    if others.is_empty() { files.to_vec() } else { others }
 }
 
 fn read_secret(source: &SecretRef) -> Result<String, FailureReason> {

@@ -13,14 +13,14 @@
 //!
 //! Paths are relative to the repository. The command's standard output is discarded. If the command fails,
 //! nothing is pushed. chart-push prints a `change` record for each file and one `chart-push` record; with
-//! `--plan`, only the `change` records.
+//! `--plan`, only the `change` records. In such a dry run, the command gets `CHART_PUSH_PLAN=1`.
 //!
 //! # Concurrent writers
 //! After each lost race, it waits longer before the next try. With the default `--tries`, sixteen concurrent
 //! writers succeed.
 //!
 //! # Messages
-//! In `--message`, `{files}` stands for the changed files, and `{changes}` for the values that helm-bump(1)
+//! In `--message`, `{files}` stands for the changed files, apart from release logs, and `{changes}` for the values that helm-bump(1)
 //! set, such as `image.tag 1.4.2`. Use shell variables for the rest: `"api $TAG, $CI_JOB_URL"`. Another name
 //! in braces is an error. For text that you do not control, such as `"$CI_COMMIT_TITLE"`, add
 //! `--literal-message`: it has no placeholders.
@@ -40,9 +40,11 @@
 //!
 //! # Merge requests
 //! With `--merge-request`, the edit goes to a separate branch, such as `chart-push-main` for `main`, with a
-//! GitLab merge request. Later edits are added while it is open. Before each, the target branch is merged in,
+//! merge request in GitLab or Gitea. Later edits are added while it is open. Before each, the target branch is merged in,
 //! so the command sees the current files, and commits that people have added stay. If the branches conflict
 //! in lines that the command does not overwrite, nothing is pushed (`conflict`).
+//!
+//! While a request is open, the command finds the target's commit in `CHART_PUSH_TARGET`.
 //!
 //! The branch of a request that was closed, or squashed and not deleted, is left as it is. The next request
 //! starts from the target, on a new branch: `chart-push-main--2`. No branch is ever force-pushed.
@@ -58,7 +60,7 @@
 //! `GIT_AUTHOR_NAME` and `GIT_AUTHOR_EMAIL`. `--sign` uses the signing key in Git's configuration.
 //!
 //! # Connections
-//! The TLS and proxy options apply to Git and to GitLab's API. Git checks the host name even of a certificate
+//! The TLS and proxy options apply to Git and to the server's API. Git checks the host name even of a certificate
 //! that is in `--ca-file`, and has no `--fingerprint`. A proxy in Git's configuration wins over the environment,
 //! and `--proxy` over both; it needs Git 2.31. SSH uses its own configuration.
 //!
@@ -70,11 +72,13 @@
 
 // `push` drives the retry loop: fetch the branch into a `TempClone`, run the user's command, commit and push
 // through `Git`. `git_output` classifies Git's errors, `loop_guard` detects pipeline loops, and
-// `source_branch`, `merge_request` and `closed_requests` handle GitLab merge requests.
+// `source_branch`, `merge_request` and `closed_requests` handle merge requests, through `gitlab` or `gitea`.
 mod changes;
 mod closed_requests;
 mod git;
 mod git_output;
+mod gitea;
+mod gitlab;
 mod loop_guard;
 mod merge_request;
 mod message;

@@ -1,12 +1,14 @@
-//! Merge requests of GitLab (<https://docs.gitlab.com/api/merge_requests/>).
+//! Lists and opens the merge requests of GitLab and the pull requests of Gitea.
+
+use std::cell::Cell;
 
 use cli::{Backoff, Context, Error, RunContext};
 use fault::{FailureReason, Fault, FaultKind};
-use http_client::{Client, Options, Request, percent_encode};
-use serde::Deserialize;
-use serde_json::json;
+use http_client::{Client, Options, Request};
+use serde::de::DeserializeOwned;
 
-use crate::server::{Repository, ServerArgs};
+use crate::server::{GITEA_API_PATH, GITLAB_API_PATH, Repository, ServerArgs};
+use crate::{gitea, gitlab};
 
 const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 /// GitLab rejects a longer title.
@@ -14,33 +16,43 @@ const MAX_TITLE_CHARS: usize = 255;
 
 pub(crate) struct MergeRequestClient<'a> {
     client: Client,
-    url: String,
+    api: String,
+    project: String,
+    /// `None` until a response has shown the kind of server.
+    forge: Cell<Option<Forge>>,
     run_context: &'a RunContext,
 }
 
-/// A merge request, as GitLab's API returns it.
-#[derive(Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Forge {
+    GitLab,
+    Gitea,
+}
+
 pub(crate) struct MergeRequest {
     pub(crate) web_url: String,
     pub(crate) source_branch: String,
-    iid: u64,
-    state: String,
-    /// The tip of the source branch; it no longer follows the branch once the request has ended.
+    pub(crate) is_open: bool,
+    /// The tip of the source branch; in GitLab it no longer follows the branch once the request has ended.
     pub(crate) sha: Option<String>,
-    source_project_id: Option<u64>,
-    target_project_id: Option<u64>,
+    /// The ref at which the server keeps the request's commits for some time after it has ended.
+    pub(crate) head_ref: String,
 }
 
-impl MergeRequest {
-    /// A request is `locked` while it is being merged.
-    pub(crate) fn is_open(&self) -> bool {
-        matches!(self.state.as_str(), "opened" | "locked")
-    }
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum State {
+    Any,
+    Open,
+    /// Closed without merging.
+    Rejected,
+}
 
-    /// Returns the ref at which GitLab keeps the request's commits for some time after it has ended.
-    pub(crate) fn head_ref(&self) -> String {
-        format!("refs/merge-requests/{}/head", self.iid)
-    }
+/// The requests to list.
+#[derive(Clone, Copy)]
+pub(crate) struct Filter<'a> {
+    pub(crate) state: State,
+    pub(crate) source: Option<&'a str>,
+    pub(crate) target: Option<&'a str>,
 }
 
 impl<'a> MergeRequestClient<'a> {
@@ -49,8 +61,8 @@ impl<'a> MergeRequestClient<'a> {
         server: &ServerArgs,
         run_context: &'a RunContext,
     ) -> cli::Result<Self> {
-        let Some((api, path)) = repository.gitlab_project(server.api.as_deref()) else {
-            let reason = "a merge request needs GitLab, not a folder";
+        let Some((api, project)) = repository.api_and_project(server.api.as_deref()) else {
+            let reason = "a merge request needs GitLab or Gitea, not a folder";
             return Err(Error::invalid("reading arguments", reason).hint("give its address with --api"));
         };
         let options = server.tls.client_options(&server.proxy)?;
@@ -58,9 +70,18 @@ impl<'a> MergeRequestClient<'a> {
             Some(source) => Some(http_options::bearer_token(source)?),
             None => None,
         };
-        let client = Client::new(&Options { token, ..options }).context("asking GitLab")?;
-        let url = format!("{api}/projects/{}/merge_requests", percent_encode(&path, ""));
-        Ok(Self { client: client.with_stop(&run_context.stop), url, run_context })
+        let client = Client::new(&Options { token, ..options }).context("asking the server's API")?;
+        let forge = server
+            .api
+            .as_ref()
+            .map(|api| if api.ends_with(GITEA_API_PATH) { Forge::Gitea } else { Forge::GitLab });
+        Ok(Self {
+            client: client.with_stop(&run_context.stop),
+            api,
+            project,
+            forge: Cell::new(forge),
+            run_context,
+        })
     }
 
     /// Lists the newest requests for a branch, in any state.
@@ -69,33 +90,106 @@ impl<'a> MergeRequestClient<'a> {
         source: &str,
         target: Option<&str>,
     ) -> Result<Vec<MergeRequest>, FailureReason> {
-        self.query(&branch_filter("all", source, target)).map_err(|error| self.failure_reason(&error))
+        self.query(Filter { state: State::Any, source: Some(source), target })
+            .map_err(|error| self.failure_reason(&error))
     }
 
     /// Lists the most recently updated requests for a target that were closed without merging.
     pub(crate) fn list_closed(&self, target: &str) -> Result<Vec<MergeRequest>, FailureReason> {
-        let filter = format!(
-            "state=closed&target_branch={}&order_by=updated_at&per_page=100",
-            percent_encode(target, "")
-        );
-        self.query(&filter).map_err(|error| self.failure_reason(&error))
+        self.query(Filter { state: State::Rejected, source: None, target: Some(target) })
+            .map_err(|error| self.failure_reason(&error))
+    }
+
+    fn url(&self, forge: Option<Forge>) -> String {
+        match forge {
+            Some(Forge::Gitea) => {
+                let root = self.api.strip_suffix(GITLAB_API_PATH);
+                gitea::url(
+                    &root.map_or_else(|| self.api.clone(), |root| format!("{root}{GITEA_API_PATH}")),
+                    &self.project,
+                )
+            }
+            Some(Forge::GitLab) | None => gitlab::url(&self.api, &self.project),
+        }
     }
 
     fn failure_reason(&self, error: &http_client::Error) -> FailureReason {
-        let reason = FailureReason::new(error.code(), error.kind(), format!("asking {}: {error}", self.url));
+        let reason = FailureReason::new(
+            error.code(),
+            error.kind(),
+            format!("asking {}: {error}", self.url(self.forge.get())),
+        );
         match error.hint() {
             Some(hint) => reason.hint(hint),
             None => reason,
         }
     }
 
-    fn query(&self, filter: &str) -> Result<Vec<MergeRequest>, http_client::Error> {
-        let url = format!("{}?{filter}", self.url);
-        let response = self.client.send(&Request::get(&url), self.run_context.deadline)?;
-        let mut requests: Vec<MergeRequest> = response.error_for_status()?.json(MAX_RESPONSE_BYTES)?;
-        // A fork may have a branch of the same name.
-        requests.retain(|request| request.source_project_id == request.target_project_id);
+    fn send<T: DeserializeOwned>(&self, request: &Request) -> Result<T, http_client::Error> {
+        self.client.send(request, self.run_context.deadline)?.error_for_status()?.json(MAX_RESPONSE_BYTES)
+    }
+
+    /// Without `--api`, a server that lacks GitLab's API is asked as Gitea, which answers 405 there.
+    fn query(&self, filter: Filter) -> Result<Vec<MergeRequest>, http_client::Error> {
+        let is_not_found = |error: &http_client::Error| {
+            matches!(error, http_client::Error::Status { status: 404 | 405, .. })
+        };
+        let (forge, requests) = match self.forge.get() {
+            Some(Forge::GitLab) => return self.query_gitlab(filter),
+            Some(Forge::Gitea) => return self.query_gitea(filter),
+            None => match self.query_gitlab(filter) {
+                Err(error) if is_not_found(&error) => match self.query_gitea(filter) {
+                    Err(other) if is_not_found(&other) => return Err(error),
+                    requests => (Forge::Gitea, requests?),
+                },
+                requests => (Forge::GitLab, requests?),
+            },
+        };
+        self.forge.set(Some(forge));
         Ok(requests)
+    }
+
+    fn query_gitlab(&self, filter: Filter) -> Result<Vec<MergeRequest>, http_client::Error> {
+        let url = format!("{}?{}", self.url(Some(Forge::GitLab)), gitlab::query(filter));
+        let replies: Vec<gitlab::Reply> = self.send(&Request::get(&url))?;
+        Ok(replies.into_iter().filter(|reply| !reply.is_of_fork()).map(Into::into).collect())
+    }
+
+    fn query_gitea(&self, filter: Filter) -> Result<Vec<MergeRequest>, http_client::Error> {
+        let mut requests = Vec::new();
+        for page in 1..=gitea::max_pages(filter) {
+            let url = format!("{}?{}", self.url(Some(Forge::Gitea)), gitea::query(filter, page));
+            let replies: Vec<gitea::Reply> = self.send(&Request::get(&url))?;
+            if replies.is_empty() {
+                break;
+            }
+            requests.extend(replies.into_iter().filter(|reply| reply.matches(filter)).map(Into::into));
+        }
+        Ok(requests)
+    }
+
+    /// Returns the open request from `source` to `target`, and whether this call has created it.
+    fn find_or_create(
+        &self,
+        source: &str,
+        target: &str,
+        message: &str,
+    ) -> Result<(MergeRequest, bool), http_client::Error> {
+        let open_requests =
+            self.query(Filter { state: State::Open, source: Some(source), target: Some(target) })?;
+        if let Some(existing) = open_requests.into_iter().next() {
+            return Ok((existing, false));
+        }
+        let (title, description) = title_and_description(message);
+        let url = self.url(self.forge.get());
+        let created = if self.forge.get() == Some(Forge::Gitea) {
+            let body = gitea::new_request(source, target, &title, &description);
+            self.send::<gitea::Reply>(&Request::post_json(&url, body.to_string()))?.into()
+        } else {
+            let body = gitlab::new_request(source, target, &title, &description);
+            self.send::<gitlab::Reply>(&Request::post_json(&url, body.to_string()))?.into()
+        };
+        Ok((created, true))
     }
 
     /// Opens a merge request from `source` to `target` unless one is open. Returns its URL, and whether it
@@ -106,27 +200,12 @@ impl<'a> MergeRequestClient<'a> {
         target: &str,
         message: &str,
     ) -> cli::Result<(String, bool)> {
-        let context = format!("asking {}", self.url);
-        let (title, description) = title_and_description(message);
-        let body = json!({
-            "source_branch": source, "target_branch": target, "title": title,
-            "description": description, "remove_source_branch": true,
-        });
-        let create_request = Request::post_json(&self.url, body.to_string());
         let mut backoff = Backoff::new(&self.run_context.stop);
         loop {
-            let create_result =
-                match self.query(&branch_filter("opened", source, Some(target))) {
-                    Ok(open_requests) => match open_requests.into_iter().next() {
-                        Some(existing) => return Ok((existing.web_url, false)),
-                        None => self.client.send(&create_request, self.run_context.deadline).and_then(
-                            |response| response.error_for_status()?.json::<MergeRequest>(MAX_RESPONSE_BYTES),
-                        ),
-                    },
-                    Err(error) => Err(error),
-                };
-            match create_result {
-                Ok(opened) => return Ok((opened.web_url, true)),
+            let result = self.find_or_create(source, target, message);
+            let context = format!("asking {}", self.url(self.forge.get()));
+            match result {
+                Ok((request, is_new)) => return Ok((request.web_url, is_new)),
                 // Another writer has just opened the request; the next query finds it.
                 Err(http_client::Error::Status { status: 409, text, .. }) => {
                     backoff.wait(&context, "conflict", &text, None)?;
@@ -138,12 +217,6 @@ impl<'a> MergeRequestClient<'a> {
             }
         }
     }
-}
-
-fn branch_filter(state: &str, source: &str, target: Option<&str>) -> String {
-    let target_param =
-        target.map(|name| format!("&target_branch={}", percent_encode(name, ""))).unwrap_or_default();
-    format!("state={state}&source_branch={}{target_param}", percent_encode(source, ""))
 }
 
 /// Splits a commit message for a merge request. A subject that is too long is repeated in the description.

@@ -10,10 +10,10 @@ use process::{ProcessExit, Retry};
 
 use crate::Args;
 use crate::closed_requests;
-use crate::git::{Git, History};
+use crate::git::{Git, History, without_release_logs};
 use crate::git_output::PushResult;
 use crate::loop_guard::{self, Fingerprint, LoopVerdict, MAX_REPEATS, Pipeline};
-use crate::merge_request::{MergeRequest, MergeRequestClient};
+use crate::merge_request::MergeRequestClient;
 use crate::message::{self, Template};
 use crate::server::Repository;
 use crate::source_branch::{self, StartPoint};
@@ -181,13 +181,14 @@ impl Pusher<'_> {
             }
             return Ok(PushOutcome::Unchanged);
         }
-        let fingerprint = Fingerprint::new(&files, &self.args.command);
+        let edited_files = without_release_logs(&files);
+        let fingerprint = Fingerprint::new(&edited_files, &self.args.command);
         let repeats = match self.loop_verdict(&start_point, &fingerprint)? {
             LoopVerdict::Push { repeats } => repeats,
             LoopVerdict::Repeat => {
                 cli::warn(format!(
                     "this pipeline was started by a commit of chart-push and would repeat the same change: {}",
-                    files.join(", ")
+                    edited_files.join(", ")
                 ));
                 return Ok(PushOutcome::Unchanged);
             }
@@ -199,7 +200,8 @@ impl Pusher<'_> {
                 return Ok(PushOutcome::Rejected { error: "loop", reason, hint });
             }
         };
-        let message = self.template.render(&files, &message::parse_chart_values(&stdout), self.args.skip_ci);
+        let message =
+            self.template.render(&edited_files, &message::parse_chart_values(&stdout), self.args.skip_ci);
         let commit_id = self
             .git
             .commit(&message::with_trailers(&message, &fingerprint.trailers(repeats)), self.args.sign)?;
@@ -272,7 +274,7 @@ impl Pusher<'_> {
                 break;
             }
             let edit = self.edit()?;
-            let tree = Some(self.git.run_local_text(&["write-tree"])?);
+            let tree = Some(self.git.staged_content()?);
             if edit.is_err() || tree == first_tree {
                 return Ok(edit);
             }
@@ -297,6 +299,12 @@ impl Pusher<'_> {
         let [name, args @ ..] = self.args.command.as_slice() else { return Ok(Err(2)) };
         let mut program = self.git.command(name);
         program.args(args);
+        if self.args.plan {
+            program.env("CHART_PUSH_PLAN", "1");
+        }
+        if let Some(start) = self.start_point.as_ref().filter(|start| start.unmerged_tip.is_some()) {
+            program.env("CHART_PUSH_TARGET", &start.target_tip);
+        }
         let output = match self.git.run(program, b"") {
             Err(reason) if reason.code == "missing" => {
                 self.command_stderr = format!("chart-push: starting {reason}\n").into_bytes();
@@ -424,7 +432,7 @@ impl Pusher<'_> {
         }
         if self.args.plan {
             let existing_requests = requests.list(branch, Some(&self.args.branch)).map_err(to_error)?;
-            let is_open = existing_requests.iter().any(MergeRequest::is_open);
+            let is_open = existing_requests.iter().any(|request| request.is_open);
             if !is_open {
                 cli::warn(format!("{branch} has the edit; its merge request would be opened"));
             }

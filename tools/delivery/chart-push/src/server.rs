@@ -5,7 +5,10 @@ use std::str::FromStr;
 use fault::SecretRef;
 use http_options::{ProxyArgs, TlsArgs};
 
-/// The credentials, the TLS and proxy options, and the GitLab API URL.
+pub(crate) const GITLAB_API_PATH: &str = "api/v4";
+pub(crate) const GITEA_API_PATH: &str = "api/v1";
+
+/// The credentials, the TLS and proxy options, and the URL of the server's API.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
 pub(crate) struct ServerArgs {
@@ -19,7 +22,7 @@ pub(crate) struct ServerArgs {
     pub(crate) tls: TlsArgs,
     #[command(flatten)]
     pub(crate) proxy: ProxyArgs,
-    /// URL of GitLab's API [default: /api/v4 on the repository's host]
+    /// URL of GitLab's or Gitea's API [default: /api/v4, or else /api/v1, on the repository's host]
     #[arg(long, value_name = "URL", value_parser = cli::parse_server_url)]
     pub(crate) api: Option<String>,
 }
@@ -54,8 +57,8 @@ impl Repository {
         absolute_dir.map_or_else(|| self.0.clone(), |dir| format!("file://{}", dir.display()))
     }
 
-    /// Returns the URL of GitLab's API and the project's path; `None` for a directory.
-    pub(crate) fn gitlab_project(&self, api: Option<&str>) -> Option<(String, String)> {
+    /// Returns the URL of the API, GitLab's by default, and the project's path; `None` for a directory.
+    pub(crate) fn api_and_project(&self, api: Option<&str>) -> Option<(String, String)> {
         let (scheme, host, path) = if let Some((scheme, rest)) = self.0.split_once("://") {
             let (host, path) = rest.split_once('/')?;
             (scheme, host, path)
@@ -71,10 +74,13 @@ impl Repository {
             None if scheme == "ssh" => format!("https://{}/api/v4", host.split(':').next().unwrap_or(host)),
             None => return None,
         };
-        // A GitLab with a relative URL root has this prefix in both the API URL and the repository path.
+        // A server with a relative URL root has this prefix in both the API URL and the repository path.
         let url_root =
             api.split_once("://").and_then(|(_, rest)| rest.split_once('/')).map_or("", |(_, path)| path);
-        let url_root = url_root.strip_suffix("api/v4").unwrap_or_default();
+        let url_root = url_root
+            .strip_suffix(GITLAB_API_PATH)
+            .or(url_root.strip_suffix(GITEA_API_PATH))
+            .unwrap_or_default();
         let path = path.trim_matches('/');
         let path = path.strip_prefix(url_root).unwrap_or(path);
         Some((api, path.strip_suffix(".git").unwrap_or(path).to_owned()))
@@ -100,7 +106,7 @@ mod tests {
 
     #[test]
     fn derives_the_gitlab_api_and_project_from_the_repository() {
-        let project = |text: &str, api| text.parse::<Repository>().unwrap().gitlab_project(api);
+        let project = |text: &str, api| text.parse::<Repository>().unwrap().api_and_project(api);
         let expected = |api: &str, path: &str| Some((api.to_owned(), path.to_owned()));
         assert_eq!(
             project("https://git.lan:8443/a/b/c.git", None),

@@ -54,13 +54,13 @@ pub(crate) fn choose_start_point(
             .is_none_or(|sha| git.contains(&source_tip, sha) && !git.contains(&target_tip, sha))
     };
     let mut branch_requests = requests.list(&branch, Some(target))?;
-    if branch_requests.iter().any(MergeRequest::is_open) {
+    if branch_requests.iter().any(|request| request.is_open) {
         return Ok(StartPoint { branch, target_tip, unmerged_tip: Some(source_tip) });
     }
     if name != default_name(target) {
         branch_requests = requests.list(&branch, None)?;
     }
-    Ok(match branch_requests.iter().find(|request| request.is_open() || has_unmerged_commits(request)) {
+    Ok(match branch_requests.iter().find(|request| request.is_open || has_unmerged_commits(request)) {
         Some(request) => {
             cli::verbose(format!("{branch} belongs to {}, and is left as it is", request.web_url));
             StartPoint {

@@ -35,6 +35,10 @@ pub(crate) fn split_bom(text: &str) -> (&str, &str) {
     text.split_at(if text.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 })
 }
 
+pub(crate) fn is_yaml(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+}
+
 /// Resolves the directory of a path. The file itself may be a link, and still belongs to the chart it is in.
 fn resolve_directory(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;

@@ -65,6 +65,8 @@ pub(crate) struct Helm {
     pub(crate) mode: RenderMode,
     chart_directory: Option<PathBuf>,
     extra_values: Vec<Rc<str>>,
+    /// The texts that replace files in every rendering.
+    replaced_files: Overrides,
     cache: RefCell<VecDeque<(String, Rc<Rendering>)>>,
 }
 
@@ -92,14 +94,33 @@ impl Helm {
             mode,
             chart_directory: chart.map(resolve).transpose()?,
             extra_values: extra_values.iter().map(read).collect::<cli::Result<_>>()?,
+            replaced_files: Overrides::new(),
             cache: RefCell::default(),
         })
+    }
+
+    /// Returns a renderer for one chart, with further values below those of the rendered file.
+    pub(crate) fn with_layers(&self, chart: &Path, layers: impl IntoIterator<Item = Rc<str>>) -> Self {
+        Self {
+            mode: self.mode,
+            chart_directory: Some(chart.to_owned()),
+            extra_values: self.extra_values.iter().cloned().chain(layers).collect(),
+            replaced_files: Overrides::new(),
+            cache: RefCell::default(),
+        }
+    }
+
+    /// Makes every rendering use this text in place of a file.
+    pub(crate) fn with_file(mut self, path: PathBuf, text: Rc<str>) -> Self {
+        self.replaced_files.insert(path, text);
+        self
     }
 
     /// Returns the chart whose values the file holds. `edited_files` are the files of this run as edited so far.
     pub(crate) fn find_chart(&self, file: &EditedFile, edited_files: &Overrides) -> Option<Chart<'_>> {
         let directory = self.chart_directory.clone().or_else(|| find_enclosing_chart(file.path.as_ref()?))?;
         let mut overrides = edited_files.clone();
+        overrides.extend(self.replaced_files.clone());
         overrides.retain(|path, _| path.starts_with(&directory));
         let defaults_path = directory.join("values.yaml");
         if file.path.as_ref() == Some(&defaults_path) {

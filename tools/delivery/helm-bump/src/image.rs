@@ -73,9 +73,6 @@ pub(crate) fn find_versions(
         }
         // A chart may leave the tag out beside a digest.
         let verified = written.is_empty() || !uses.is_empty() && uses.iter().all(|image| image.tag.is_some());
-        if let Err(error @ RenderError::Failed(_)) = rendering {
-            cli::warn_with_hint(format!("{}: {name} is not verified: {error}", file.name), RENDER_HINT);
-        }
         let rendered = uses.iter().map(|image| (image.tag.clone(), image.digest.clone()));
         let versions = if verified { rendered.collect() } else { written };
         let to_record = |(tag, digest)| ChartImage {
@@ -86,8 +83,30 @@ pub(crate) fn find_versions(
             verified,
             commit: None,
             rolled_back: None,
+            tag_rolled_back: None,
+            released_at: None,
         };
         Ok(versions.into_iter().map(to_record).collect())
+    })
+}
+
+/// Warns if Helm rejects the chart, so that versions are found by the known layouts alone.
+pub(crate) fn warn_if_not_rendered(file: &EditedFile, chart: Option<&Chart>, image: &Reference) {
+    if let Some(Err(error @ RenderError::Failed(_))) = chart.map(|chart| chart.render(file, None)) {
+        cli::warn_with_hint(
+            format!("{}: {} is not verified: {error}", file.name, image_name(image)),
+            RENDER_HINT,
+        );
+    }
+}
+
+/// Whether a file gives an image a tag or a digest, rather than leaving both to the chart's defaults.
+pub(crate) fn sets_version(file: &EditedFile, chart: Option<&Chart>, image: &Reference) -> cli::Result<bool> {
+    with_values(file, chart, |_, _, trees| {
+        Ok(trees
+            .iter()
+            .flat_map(|values| layout::find_places(values, image))
+            .any(|place| place.has_version_in_file()))
     })
 }
 

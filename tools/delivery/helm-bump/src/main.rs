@@ -57,14 +57,48 @@
 //! 1.4.1
 //! ```
 //!
-//! # Promotion and rollback
-//! `promote` copies the tag and the digest of an image from one environment's file to another's. It refuses a release
-//! without a digest.
+//! # Releases
+//! In a Git repository, each change of an image is recorded in a release log beside the file, such as
+//! `values.yaml.releases`. Commit it with the file. A line has a time, an action and the release; free text may follow.
+//! In a merge conflict, keep the lines of both sides.
 //!
-//! `history` reads the file's last 100 releases from Git, also across a rename. A release is `rolled_back` if the file
-//! then returned to an earlier one, by `rollback`, `git revert` or an edit. `rollback` sets the latest release before
-//! the running one that was not rolled back itself, and changes no other value. Name the bad release's tag: a second
-//! run then changes nothing, where it would go back further. Under chart-push(1), both need `--history`.
+//! ```text
+//! 2026-01-30T09:12:40.118Z released  registry.lan/shop/api:1.4.1@sha256:97fc…
+//! 2026-01-31T12:00:03.502Z released  registry.lan/shop/api:1.5.0@sha256:5c1e…
+//! 2026-01-31T12:20:51.007Z withdrawn registry.lan/shop/api:1.5.0 leaks memory
+//! 2026-01-31T12:20:51.007Z restored  registry.lan/shop/api:1.4.1@sha256:97fc…
+//! ```
+//!
+//! - `release` is for pipelines and image-update(1). It refuses a withdrawn release, and withdraws nothing.
+//! - `promote` copies the tag and the digest from one environment's file into another's. It refuses a release without a
+//!   digest.
+//! - `rollback` withdraws the running version with all its builds, and sets the latest version before it that is not
+//!   withdrawn. Name the bad tag: a second run then changes nothing, where it would go back further. To undo only a
+//!   rebuild, name its digest. Under a moving tag, such as `stable`, each digest is a version of its own.
+//! - `allow` lifts a withdrawal. So does deploying the release with `apply` or `promote`, with a warning.
+//! - `status` shows what each environment runs, since when, and what it can return to. `history` lists the releases of
+//!   one file.
+//!
+//! The other actions in a log are `set` by `apply`, `followed` for a moving tag, `found` for a change without helm-bump,
+//! and `superseded` for a release that a later one replaced in an open merge request.
+//!
+//! A person also withdraws a release by returning to an earlier one: with `git revert`, an edit, `apply` or `promote`.
+//! What the log lacks is read from the last 500 commits that change the file, also across a rename, and is added at the
+//! next change. That needs a complete clone; under chart-push(1), use `--history`. `release` always requires it, and
+//! the others do if the log has no answer.
+//!
+//! # Checks of a release
+//! Before `release`, `promote` and `rollback` write, they look for the image in its registry. It must be signed too, if
+//! `--key` or the file `trusted-keys.pem` at the root of the repository has keys for it; img-sign(1) has the format.
+//! If there are no keys and the registry cannot be queried, `promote` and `rollback` go on with a warning.
+//! If the previous version is gone, `rollback` fails instead of going back further.
+//!
+//! They give the digest the tag `sha256-HEX.release`, so that the registry keeps it when its own tag moves. That needs a
+//! login that may push. Keep all tags that start with `sha256-` in the registry's retention rules.
+//!
+//! Every edit of an image also renders the chart's other environments: the values files in its directory, and the
+//! `valueFiles` of the repository's Argo CD applications. If one that has its own tag or digest would change, nothing is
+//! written. One without follows the edited file, with a warning.
 //!
 //! # Verification
 //! If a values file is inside a chart and `helm` is installed, `--image` runs `helm template` before and after
@@ -102,37 +136,46 @@
 //! `--set` changes `Chart.yaml` if no values file has the key: `--set 'dependencies[name=api].version=1.4.2'`.
 //!
 //! # Exit status
-//! 0 done, or nothing to change; 1 `plan` found changes; 2 invalid argument or file, a refused edit, a failed
-//! verification, no such place, or several such images (`ambiguous`); 3 helm was killed or took over two minutes.
+//! 0 done, or nothing to change; 1 `plan` found changes, `release` was given a withdrawn release, or `status` found that a
+//! running image is gone; 2 invalid argument or file, a refused edit, a failed verification, an image that is missing or
+//! not signed, no such place, or several such images (`ambiguous`); 3 the registry is unavailable, or helm was killed or
+//! took over two minutes.
 //! If a run is killed between two files, run it again to complete it; until then, the file
 //! `.Chart.yaml.helm-bump` records that the version has to be raised.
 
 // `plan` applies the options in memory to each `EditedFile`: `assign` the values, `policy` Flux's markers, `image`
 // the images and `chart` the versions. `image` finds each `Place` through `layout`, and `verify` proves
 // the edit through `helm`, `rendering` and `probe`. `unset` and `readers` reject unsafe edits, and `file` writes
-// the result. `releases` reads earlier versions through `git`.
+// the result. `deploy` changes the release of an environment: `history` reads its `log_file` and `git`, `published`
+// checks the registry, and `environments` the other users of the chart.
 mod arguments;
 mod assign;
 mod chart;
 mod create;
+mod deploy;
 mod document;
 mod edit;
+mod environments;
 mod file;
 mod git;
 mod helm;
+mod history;
 mod image;
 mod key;
 mod layout;
+mod log_file;
 mod path;
 mod pending;
 mod place;
 mod plan;
 mod policy;
 mod probe;
+mod published;
 mod readers;
 mod releases;
 mod rendering;
 mod scope;
+mod status;
 mod suggest;
 mod unset;
 mod values;
@@ -147,8 +190,11 @@ use oci::Reference;
 
 use crate::assign::Assignment;
 use crate::chart::{Bump, ChartEdits};
+use crate::deploy::Environment;
 use crate::file::EditedFile;
 use crate::helm::{Helm, RenderMode};
+use crate::history::History;
+use crate::log_file::LogFile;
 use crate::path::Path;
 use crate::plan::ValueEdits;
 use crate::policy::Policy;
@@ -196,7 +242,7 @@ enum Command {
         #[arg(default_value = "-")]
         file: Input,
     },
-    /// Print the releases of an image that a file has had in Git, the running one last
+    /// Print the releases of an image that a file has had, the running one last
     History {
         /// Name of the image
         #[arg(long, value_name = "NAME")]
@@ -206,6 +252,16 @@ enum Command {
         /// File in a Git repository
         file: PathBuf,
     },
+    /// Show what each environment runs, and what it can be rolled back to
+    Status(status::StatusArgs),
+    /// Set a release that exists and is not withdrawn
+    Release {
+        /// The tag moves from one version to the next, so a rollback withdraws only a digest
+        #[arg(long)]
+        moving_tag: bool,
+        #[command(flatten)]
+        release: ReleaseArgs,
+    },
     /// Set the tag and digest that another environment has
     Promote {
         /// File of the environment that has the release
@@ -214,17 +270,27 @@ enum Command {
         #[command(flatten)]
         release: ReleaseArgs,
     },
-    /// Go back to the release before the running one
+    /// Withdraw the running version, and go back to the one before it
     Rollback {
         #[command(flatten)]
         release: ReleaseArgs,
     },
+    /// Allow a withdrawn release again
+    Allow {
+        /// The withdrawn release
+        #[arg(long, value_name = "NAME[:TAG][@DIGEST]")]
+        image: String,
+        #[command(flatten)]
+        chart: ChartArgs,
+        /// File of the environment
+        file: PathBuf,
+    },
 }
 
-/// Command-line options of a promotion or a rollback.
+/// Command-line options of a release, a promotion or a rollback.
 #[derive(clap::Args)]
 struct ReleaseArgs {
-    /// The image; with a tag or digest, only that release is promoted or rolled back
+    /// The image; with a tag or digest, only that release is set or rolled back
     #[arg(long, value_name = "NAME[:TAG][@DIGEST]")]
     image: String,
     /// Raise this part of the chart's own version if anything changes
@@ -235,24 +301,8 @@ struct ReleaseArgs {
     /// File of the environment, and for --bump its Chart.yaml
     #[arg(required = true, num_args = 1..=2)]
     files: Vec<PathBuf>,
-}
-
-impl ReleaseArgs {
-    fn deploy(&self, image: Reference, out: &mut Out) -> cli::Result {
-        let edits = EditArgs {
-            sets: Vec::new(),
-            literals: Vec::new(),
-            images: vec![image],
-            policies: Vec::new(),
-            all: true,
-            create: false,
-            app_version: None,
-            bump: self.bump,
-            render: RenderMode::Auto,
-            chart: self.chart.clone(),
-        };
-        apply(&edits, &self.files, out)
-    }
+    #[command(flatten)]
+    verify: published::VerifyArgs,
 }
 
 /// Command-line options that name the values, images and chart versions to change.
@@ -332,18 +382,22 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Edit { edits, file } => {
-            edit(edits, [file.clone()])?
+            edit(edits, [file.clone()], &edits.chart.helm(edits.render)?)?
                 .iter()
                 .try_for_each(|file| out.write(file.edited_text.as_bytes()))?;
             Ok(Answer::Yes)
         }
         Command::Plan { edits, files } => {
-            let mut edited_files = edit(edits, files.iter().cloned().map(Input::File))?;
+            let (mut edited_files, logs) = edit_with_logs(edits, files)?;
             edited_files.retain(EditedFile::is_changed);
             edited_files.iter().try_for_each(|file| file.report(out))?;
+            logs.iter().try_for_each(|log| log.report(out))?;
             Ok(Answer::from(edited_files.is_empty()))
         }
-        Command::Apply { edits, files } => apply(edits, files, out),
+        Command::Apply { edits, files } => {
+            let (edited_files, logs) = edit_with_logs(edits, files)?;
+            deploy::write(&edited_files, &logs, edits.bump.is_some(), out)
+        }
         Command::Get { image, chart, file } => {
             let versions =
                 releases::in_effect(&EditedFile::read(file)?, &chart.helm(RenderMode::Auto)?, image)?;
@@ -351,28 +405,40 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Command::History { image, chart, file } => {
-            releases::history(file, chart, image)?.iter().try_for_each(|release| out.emit(release))?;
+            let file = EditedFile::read(&Input::File(file.clone()))?;
+            let helm = chart.helm(RenderMode::Auto)?;
+            let running = releases::running(&file, &helm, image)?;
+            let history = History::read(&file, chart, &helm, image)?;
+            if !history.was_logged {
+                history.require_complete(&file)?;
+            }
+            history.warn_if_incomplete();
+            history.records(&running).iter().try_for_each(|release| out.emit(release))?;
             Ok(Answer::Yes)
         }
-        Command::Promote { from, release } => {
-            release.deploy(releases::promotion_target(from, &release.chart, &release.image)?, out)
-        }
-        Command::Rollback { release } => {
-            let target = releases::rollback_target(&release.files[0], &release.chart, &release.image)?;
-            target.map_or(Ok(Answer::Yes), |image| release.deploy(image, out))
-        }
+        Command::Status(args) => status::run(args, out),
+        Command::Release { moving_tag, release } => Environment::open(release)?.release(*moving_tag, out),
+        Command::Promote { from, release } => Environment::open(release)?.promote(from, out),
+        Command::Rollback { release } => Environment::open(release)?.roll_back(out),
+        Command::Allow { image, chart, file } => deploy::allow(image, chart, file, out),
     }
 }
 
-fn apply(edits: &EditArgs, files: &[PathBuf], out: &mut Out) -> cli::Result {
-    let edited_files = edit(edits, files.iter().cloned().map(Input::File))?;
-    file::write_all(&edited_files, edits.bump.is_some())?;
-    edited_files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
-    Ok(Answer::Yes)
+/// Applies the edits in memory, checks the other environments, and records the new releases.
+fn edit_with_logs(edits: &EditArgs, files: &[PathBuf]) -> cli::Result<(Vec<EditedFile>, Vec<LogFile>)> {
+    let helm = edits.chart.helm(edits.render)?;
+    let edited_files = edit(edits, files.iter().cloned().map(Input::File), &helm)?;
+    edits.images.iter().try_for_each(|image| environments::check_others(&edited_files, &helm, image))?;
+    let logs = deploy::record_edits(&edited_files, &helm, &edits.images)?;
+    Ok((edited_files, logs))
 }
 
 /// Reads the files, and applies the edits in memory.
-fn edit(edits: &EditArgs, inputs: impl IntoIterator<Item = Input>) -> cli::Result<Vec<EditedFile>> {
+fn edit(
+    edits: &EditArgs,
+    inputs: impl IntoIterator<Item = Input>,
+    helm: &Helm,
+) -> cli::Result<Vec<EditedFile>> {
     let value_edit_count =
         edits.sets.len() + edits.literals.len() + edits.images.len() + edits.policies.len();
     if value_edit_count == 0 && edits.app_version.is_none() && edits.bump.is_none() {
@@ -382,6 +448,6 @@ fn edit(edits: &EditArgs, inputs: impl IntoIterator<Item = Input>) -> cli::Resul
     let mut edited_files: Vec<_> =
         inputs.into_iter().map(|input| EditedFile::read(&input)).collect::<cli::Result<_>>()?;
     let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
-    plan::edit_files(&mut edited_files, &edits.value_edits(), chart_edits, &edits.chart.helm(edits.render)?)?;
+    plan::edit_files(&mut edited_files, &edits.value_edits(), chart_edits, helm)?;
     Ok(edited_files)
 }

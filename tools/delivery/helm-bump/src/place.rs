@@ -125,6 +125,12 @@ impl<'v> Place<'v> {
             || self.digest_keys.iter().chain([&self.key.as_str()]).any(|key| self.section.is_set_in_file(key))
     }
 
+    /// Whether the file sets the tag or a digest to a text that is not empty.
+    pub(crate) fn has_version_in_file(&self) -> bool {
+        let is_set = |key: &&str| self.section.is_set_in_file(key) && !self.section.text(key).is_empty();
+        self.digest_keys.iter().chain([&self.key.as_str()]).any(is_set)
+    }
+
     /// Whether the key is known to be read: it exists, a comment shows it, or Kustomize defines it.
     pub(crate) fn has_known_key(&self, documents: &Documents, image: &Reference) -> bool {
         self.section.scalars.contains_key(&self.key)

@@ -1,0 +1,1 @@
+"""Random histories of releases: `model` is the oracle, `site` drives the real programs, and `__main__` has the events."""
