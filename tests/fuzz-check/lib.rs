@@ -41,6 +41,7 @@ targets! {
     iceberg
     intake
     ipmi
+    java_applications
     java_archives
     jq
     junit
@@ -65,6 +66,7 @@ targets! {
     platform
     redfish
     registry
+    release_logs
     rpm_databases
     rules
     sbom

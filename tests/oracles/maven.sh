@@ -3,6 +3,8 @@
 # gate commands.
 #
 #   need_maven           installs Maven, and the build's dependencies into the cache
+#   need_surefire_versions
+#                        the same for tests/fixtures/crashing-tests, with each of SUREFIRE_VERSIONS
 #   java_app DIR         copies the application to a new DIR
 #   maven DIR GOAL…      builds it offline
 
@@ -31,6 +33,22 @@ maven_fetch() {
   local status=$?
   rm -rf "$dir"
   return $status
+}
+
+# Told to ignore failures, Surefire also ignores a crash in the first two, and Failsafe in the first three.
+SUREFIRE_VERSIONS=(2.22.0 3.0.0-M5 3.0.0-M7 3.5.4)
+
+need_surefire_versions() {
+  local project=$ROOT/tests/fixtures/crashing-tests fingerprint dir version status=0
+  fingerprint="$(sha256sum <"$project/pom.xml") ${SUREFIRE_VERSIONS[*]}"
+  need mvn=maven javac=default-jdk-headless || return 1
+  [ "$(cat "$MAVEN_REPOSITORY/surefire-versions" 2>/dev/null)" != "$fingerprint" ] || return 0
+  dir=$(mktemp -d) && cp -r "$project/." "$dir"
+  for version in "${SUREFIRE_VERSIONS[@]}"; do
+    quietly mvn -q -B -f "$dir/pom.xml" -Dmaven.repo.local="$MAVEN_REPOSITORY" -Dsurefire.version="$version" verify || status=1
+  done
+  rm -rf "$dir"
+  [ $status = 0 ] && echo "$fingerprint" >"$MAVEN_REPOSITORY/surefire-versions"
 }
 
 java_app() { mkdir -p "${1%/*}" && cp -r "$JAVA_APP" "$1"; }

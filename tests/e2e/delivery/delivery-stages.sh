@@ -79,7 +79,12 @@ assert_stderr 'test answered 1'
 build_reports api/target/it/broken
 expect 0 send_event refs/heads/draft "$unreviewed"
 assert_stderr 'not judged.*api/target/it/broken'
-proved "a module's failed test stops the delivery, but not that of a project in a build directory"
+cp bin/maven bin/passing-maven
+echo 'echo "[ERROR] org.apache.maven.surefire.booter.SurefireBooterForkException: The forked VM terminated"' >>bin/maven
+expect 1 send_event refs/heads/draft "$unreviewed"
+assert_stderr 'the JVM of the tests has crashed'
+mv bin/passing-maven bin/maven
+proved "a crashed JVM or a module's failed test stops the delivery, but not that of a project in a build directory"
 
 echo changed >policy
 expect 2 send_event refs/heads/draft "$unreviewed"

@@ -46,14 +46,15 @@ create_charts
 ln -s . git/shop
 site_job simulate_cluster
 jq -n --rawfile key cosign.key --rawfile kubeconfig ci.conf --rawfile logins config.json --arg user "$REGISTRY_USER" --arg password "$REGISTRY_PASSWORD" '
-  def file($text): {type: "file", values: {"*": $text}};
+  def file($scope; $text): {type: "file", values: {($scope): $text}};
+  def both($text): {values: {signing: $text, production: $text}};
   "\($user)\n\($password)" as $login |
   {jenkins: {"signing-key": $key, "registry-pull": $login, "registry-push": $login, "charts-token": "charts-secret", "kube-live": $kubeconfig},
-   gitlab: {SIGNING_KEY: file($key), DOCKER_AUTH_CONFIG: $logins, REGISTRY_USER: $user, REGISTRY_PASSWORD: $password, CHARTS_TOKEN: "charts-secret",
-     KUBECONFIG: file($kubeconfig)}}' >secrets.json
+   gitlab: {SIGNING_KEY: file("signing"; $key), DOCKER_AUTH_CONFIG: $logins, REGISTRY_USER: both($user), REGISTRY_PASSWORD: both($password),
+     CHARTS_TOKEN: {values: {production: "charts-secret"}}, KUBECONFIG: file("production"; $kubeconfig)}}' >secrets.json
 # The pipeline must get its secrets from the CI system.
 export -n REGISTRY_PASSWORD KUBECONFIG
-export HELPER_IMAGE=maven:3.9-eclipse-temurin-21 DOCKER_CONFIG=$WORK/no-logins
+export HELPER_IMAGE=maven:3.9-eclipse-temurin-17 DOCKER_CONFIG=$WORK/no-logins
 render() { ci-render --target gitlab --out "$1/.gitlab-ci.yml" "$1/ci.yaml" && ci-render --target jenkins --out "$1/Jenkinsfile" "$1/ci.yaml"; }
 
 create_repository basket
@@ -62,6 +63,9 @@ cp cosign.pub scan-policy.yaml basket
 mkdir basket/.mvn && echo -Dspotbugs.skip >basket/.mvn/maven.config
 echo '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' >basket/.mvn/jvm.config
 rm basket/Dockerfile
+cp "$ROOT/tests/fixtures/examples/basket/src/main/java/shop/Server.java" basket/src/main/java/shop
+jar_plugin='<artifactId>maven-jar-plugin</artifactId><configuration><archive><manifest><mainClass>shop.Server</mainClass></manifest></archive></configuration>'
+sed -i "s|<plugins>|&<plugin>$jar_plugin</plugin>|" basket/pom.xml
 expect 0 env -C basket bareplane init ci
 diff <(guide 'From a Java' dockerfile; guide 'From a Java' yaml) <(grep -hv '^#' basket/{Dockerfile,ci.yaml}) || fail "the guide shows other files"
 helm template basket/chart | expect 0 kubectl create --dry-run=server -f -
@@ -86,7 +90,7 @@ for system in jenkins gitlab; do
     '[.items[] | select(.metadata.deletionTimestamp | not).status.containerStatuses[].imageID] == [$id]' >/dev/null || fail "$system: another image runs"
   proved "$system: the pushed commit runs as $digest"
 done
-DOCKER_CONFIG=$WORK expect 0 docker run --rm --network none --entrypoint java "$REGISTRY/shop/basket@$digest" -cp /app/app.jar --dry-run -version
+DOCKER_CONFIG=$WORK expect 0 docker run --rm --network none --entrypoint java "$REGISTRY/shop/basket@$digest" --dry-run -jar /app/app.jar
 expect 0 docker run --rm --network none --user 4242 --env HOME=/tmp registry.lan/bareplane-ci:0.2.0 ssh -G git.lan
 proved "Docker runs the application's image, and ssh works without an account"
 

@@ -45,6 +45,7 @@ END
 echo '{"id":1,"host":"cp1","key":"load","value":1,"message":"hello"}' >row
 echo '{"message":"hello","kubernetes.namespace":"shop","kubernetes.pod.name":"api"}' >pod-event
 echo "image: $AT/api:1" >values.yaml
+jq -n --arg at "$AT" '{endpoints: {charts: "http://\($at)/charts.git"}, image_updates: {images: [{name: "\($at)/api", file: "values.yaml"}]}}' >updates.json
 echo "FROM $AT/base:1" >Dockerfile
 echo '{version: 1, name: base-motd, targets: all}' >association.yaml
 echo '{version: 1, parameters: {a: 1}}' >parameters.yaml
@@ -83,6 +84,8 @@ repo-setup spark-render zbx-lld: use only the offline part of a client
 argo-app plan --kubeconfig admin.conf application.yaml
 argo-wait shop --url http://$AT
 chart-push --repo http://$AT/charts.git --branch main -m api -- true
+helm-bump status --image $AT/api values.yaml
+image-update --settings updates.json
 jenkins-run --url http://$AT --job shop/api
 rollout-check --kubeconfig admin.conf --namespace shop --deployment api --image $AT/api@$DIGEST
 sonar-gate --url http://$AT --report-task report-task.txt
@@ -90,6 +93,7 @@ tag-watch $AT/api:1
 fluent-in hook-recv trap-recv: only listen
 
 img-build --driver builtin -o oci:build:1 .
+img-check $AT/api:1
 img-push $AT/api:1 oci:mirror:1
 img-sbom $AT/api:1
 img-scan --db advisories.db --at 2026-06-01T00:00:00Z $AT/api:1

@@ -50,6 +50,28 @@ done
 [ "$(cat project/scan-policy.yaml)" = own ] || fail "the policy was replaced"
 proved "init ci completes a Maven project for the module that is an application"
 
+mkdir -p gradle-project/{core,web,samples/web}/src/main/{java,resources}
+echo "rootProject.name = 'shop'
+include 'web', 'samples:web', 'core'" >gradle-project/settings.gradle
+echo "subprojects { group = 'lan.shop'
+  sourceCompatibility = '17'
+  dependencies { testImplementation 'org.testcontainers:postgresql' } }" >gradle-project/build.gradle
+for module in web samples/web; do
+  echo "plugins { id 'org.springframework.boot' }" >gradle-project/$module/build.gradle
+  echo 'import org.springframework.boot.SpringApplication; class Main { public static void main(String[] args) {} }' >gradle-project/$module/src/main/java/Main.java
+done
+printf 'server: {port: 9000}\nlogging.file.path: /var/log/shop\nspring.datasource: {url: "jdbc:postgresql://localhost/shop", password: "${DB_PASSWORD}"}\n' \
+  >gradle-project/web/src/main/resources/application.yml
+echo '**/build' >gradle-project/.dockerignore
+git init -q -b trunk gradle-project
+expect 0 env -C gradle-project "$BAREPLANE_BIN/bareplane" init ci
+for text in Testcontainers 'no tests' '!web/build/app.jar' SPRING_DATASOURCE_URL DB_PASSWORD 'releasing trunk'; do assert_stderr "$text"; done
+for text in temurin:17-jre 'COPY web/build/app.jar' 'gradle --no-daemon build' 'branches: trunk' 'port: 9000' '["/var/log/shop"]' registry.lan/shop/web; do
+  grep -qF "$text" gradle-project/{Dockerfile,ci.yaml,chart/values.yaml} || fail "init ci has not written $text"
+done
+expect 0 ci-render --target jenkins gradle-project/ci.yaml
+proved "in a Gradle project it finds the branch, the module, Java and the port, and names what will not work"
+
 port=$(free_port)
 cat >>platform.yaml <<END
 endpoints:

@@ -21,5 +21,6 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     }
     let _ = (x509::PublicKey::parse_all(bytes), x509::PublicKey::from_certificate(bytes));
     let _ = x509::public_key(bytes);
+    assert!(trusted_keys::parse(bytes).ok().is_none_or(|keys| !keys.is_empty()));
     let _ = x509::ServerRequest::from_pem(bytes);
 });

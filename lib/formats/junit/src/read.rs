@@ -96,6 +96,18 @@ pub fn parse(text: &str) -> Result<Report, Error> {
     report
 }
 
+/// Returns an error for a summary of Failsafe whose JVM has crashed or timed out. Such a run leaves no other report.
+fn aborted_failsafe_run(root: Node) -> Option<TestCase> {
+    if root.tag_name().name() != "failsafe-summary" {
+        return None;
+    }
+    let failure = xml::children(root, "failureMessage").next().map(xml::text).unwrap_or_default();
+    let timeout = (root.attribute("timeout") == Some("true")).then_some("the run has timed out");
+    let message = failure.trim().lines().next().or(timeout)?;
+    let cause = crate::Cause { message: message.to_owned(), ..crate::Cause::default() };
+    Some(TestCase::new("failsafe", "(the run itself)", crate::Outcome::Error(cause)))
+}
+
 fn parse_strict(text: &str) -> Result<Report, Error> {
     let document = xml::parse_any_depth(text).map_err(|error| match error {
         xml::Error::DocumentType(root) if !SUITE_ELEMENTS.contains(&root.as_str()) => {
@@ -106,6 +118,9 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
     let root = document.root_element();
     if !is_suite(root) {
         let name = root.tag_name().name();
+        if let Some(case) = aborted_failsafe_run(root) {
+            return Ok(Report { cases: vec![case], ..Report::default() });
+        }
         let other_format = OTHER_FORMATS.iter().find(|(element, _)| *element == name);
         return Err(other_format.map_or_else(
             || Error::UnexpectedRoot(name.to_owned()),

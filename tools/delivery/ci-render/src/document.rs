@@ -126,6 +126,12 @@ impl StageParser {
         let tags = keys.optional_or("tags", Vec::new(), parse_ref_patterns);
         let needs_approval = keys.optional_or("approval", false, Field::boolean);
         let deployment = keys.optional("deployment", parse_deployment);
+        let secret_scope = keys.optional("secret_scope", |field| {
+            if deployment.is_some() {
+                field.report("the scope of a deployment's secrets is its `deployment`");
+            }
+            parse_deployment(field)
+        });
         keys.finish();
         Some(Stage {
             name: name?,
@@ -145,6 +151,7 @@ impl StageParser {
             tags,
             needs_approval,
             deployment,
+            secret_scope,
         })
     }
 }
@@ -410,6 +417,7 @@ mod tests {
             ("{name: a, run: x, image: alpine, user: 0 --privileged}", "expected USER"),
             ("{name: a, run: x, image: alpine, services: {my_db: redis}}", "host name"),
             ("{name: a, run: x, deployment: $X}", "name of an environment"),
+            ("{name: a, run: x, deployment: live, secret_scope: b}", "is its `deployment`"),
             ("{name: a, run: x, secrets: {A: {login: a}, A_USER: b}}", "two secrets set A_USER"),
         ] {
             let messages = errors(&format!("stages: [{stages}]"));

@@ -95,6 +95,10 @@ fn render_job(
     if let Some(name) = &stage.deployment {
         job_yaml += &format!("  environment: {0}\n  resource_group: {0}\n", yaml_string(name));
     }
+    if let Some(name) = &stage.secret_scope {
+        // With this action, the job gets the environment's variables and counts as no deployment.
+        job_yaml += &format!("  environment:\n    name: {}\n    action: prepare\n", yaml_string(name));
+    }
     job_yaml += &render_conditions(stage);
     job_yaml += &render_cache(&stage.cache);
     job_yaml += &render_variables(

@@ -51,6 +51,7 @@
 //!   anything; case matters. `branches` never matches a tag or a merge request, whatever its name or target.
 //! - `approval`: if `true`, the stage and all later ones wait until a person starts it.
 //! - `deployment`: the environment that the stage deploys to, such as `production`.
+//! - `secret_scope`: in GitLab, the environment scope of the secrets of a stage that deploys nothing, such as `signing`.
 //!
 //! ```yaml
 //! workspace: fresh
@@ -94,8 +95,13 @@
 //! the ID of a credential. In GitLab, a secret is the project variable NAME (Settings, CI/CD). If stages take
 //! one NAME from different IDs, each variable is named after its ID instead: `KUBE_LIVE` for `kube-live`.
 //!
-//! GitLab gives every job all project variables. Mark them as masked, protect those that only protected
-//! branches may use, and set the environment scope of a deployment's secrets to its `deployment`.
+//! GitLab gives every job all project variables without an environment scope. So set the scope of each secret to the
+//! `deployment` or `secret_scope` of its stage, once for each such stage. Mark them as masked, and protect those that only
+//! protected branches may use.
+//!
+//! Jenkins binds a credential only in the stages that name it. But the Jenkinsfile of any branch can name every
+//! credential that its job sees, whatever `branches` says. Keep the secrets of a release in a folder whose job builds only
+//! the protected branch.
 //!
 //! # Jenkins
 //! Needs a multibranch job, Git on the agents, and the plugins Pipeline, Docker Pipeline, Credentials Binding,
@@ -181,6 +187,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .warnings
             .iter()
             .for_each(|warning| cli::warn(format!("stage {}: {warning}", stage.name)));
+        let mut words = stage.script.commands.iter().flat_map(|command| command.split_whitespace());
+        if words.any(|word| word.trim_end_matches("=true") == "-Dmaven.test.failure.ignore") {
+            cli::warn_with_hint(
+                format!(
+                    "stage {}: with maven.test.failure.ignore, older Surefire and Failsafe let a crashed test run pass",
+                    stage.name
+                ),
+                "remove the option",
+            );
+        }
         for path in stage.artifacts.iter().chain(&stage.junit).filter(|path| path.contains(['[', '{'])) {
             cli::warn(format!("stage {}: {path}: only GitLab reads brackets as a pattern", stage.name));
         }

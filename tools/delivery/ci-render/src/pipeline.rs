@@ -61,6 +61,8 @@ pub(crate) struct Stage {
     pub(crate) needs_approval: bool,
     /// The environment that the stage deploys to.
     pub(crate) deployment: Option<String>,
+    /// The GitLab environment whose variables a stage gets without deploying to it.
+    pub(crate) secret_scope: Option<String>,
 }
 
 /// A container that runs during a stage, such as a database.

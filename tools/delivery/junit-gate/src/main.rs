@@ -16,7 +16,7 @@
 //! To refuse reports of an earlier run, create a marker file before the tests:
 //!
 //! ```sh
-//! $ touch begun && mvn -B verify -Dmaven.test.failure.ignore
+//! $ touch begun && mvn -B verify
 //! $ junit-gate --newer-than begun --flaky fail '**/target/*-reports'
 //! ```
 //!
@@ -38,9 +38,13 @@
 //! - a report whose counters show more failures than it lists, unless the baseline had as many in that suite
 //! - an element of unknown meaning in a suite or test case; an unknown `status` makes the test an error
 //! - test results in another format, such as those of .NET's runners
+//! - a summary of Failsafe that reports a crash or a timeout
 //! - a file that is truncated or has a document type
 //!
-//! Other XML files, such as Failsafe's summary, are named and skipped. A folder that cannot be listed counts as a
+//! A JVM that crashes under Surefire leaves no report, and with `maven.test.failure.ignore` older versions let Maven
+//! succeed. So do not set that property.
+//!
+//! Other XML files, such as the summary of a complete Failsafe run, are named and skipped. A folder that cannot be listed counts as a
 //! report that could not be read.
 //!
 //! # Exit status

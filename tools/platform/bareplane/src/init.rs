@@ -46,7 +46,7 @@ pub(crate) struct InitArgs {
     /// Write to FILE; `-` is standard output [default: the document's name, with .yaml]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Name of the cluster, pipeline or Maven module
+    /// Name of the cluster, pipeline or Java module
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
     /// Switch on add-ons, TLS, hardening, monitoring, logging, image updates, off-site backups and renewal, and write a scan policy too

@@ -26,9 +26,11 @@
 //! # Init
 //! `init` writes a commented `platform.yaml`, `pipeline.yaml`, `ci.yaml` or `scan-policy.yaml`, and never replaces a file.
 //!
-//! Beside a `pom.xml`, `init ci` writes the pipeline for that project, and adds those of a `Dockerfile`, `scan-policy.yaml`
-//! and a Helm chart that it lacks. Of several modules it takes the one that is an application; `--name` selects another
-//! by its `artifactId`. Profiles, and parents outside the directory, are not read.
+//! In a Maven or Gradle project, `init ci` writes the pipeline for that project, and adds those of a `Dockerfile`,
+//! `scan-policy.yaml` and a Helm chart that it lacks. It finds the default branch, the version of Java, the port and the
+//! directories of log files. Of several modules it takes the one that is an application; `--name` selects another.
+//! Warnings name what it cannot decide, and what will not work on a default runner or in a pod. It does not run the
+//! build, and reads neither parents outside the directory nor Maven profiles that are not active by default.
 //!
 //! Given hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
 //! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.
@@ -107,7 +109,6 @@ mod history;
 mod init;
 mod init_ci;
 mod init_pipeline;
-mod maven;
 mod remote;
 mod status;
 

@@ -3,35 +3,36 @@ workspace: fresh
 pull_credentials: {registry.lan: registry-pull}
 stages:
   - name: build
-    image: maven:3.9-eclipse-temurin-@java@
-    run: mvn -B verify -Dmaven.test.failure.ignore
-    artifacts: [@artifacts@, @target@/maven-archiver, "**/target/*-reports/*.xml"]
-    junit: "**/target/*-reports/*.xml"
+    image: @build_image@
+    run: |
+      @build_script@
+    artifacts: [@artifacts@, "@reports@/@report_files@"]
+    junit: "@reports@/@report_files@"
   - name: gates
     image: registry.lan/bareplane-ci:@release@
-    run: junit-gate '**/target/*-reports'
+    run: junit-gate '@reports@'
   - name: image
     image: registry.lan/bareplane-ci:@release@
     run: |
       login="$REGISTRY_USER@registry.lan=env:REGISTRY_PASSWORD"
       vulndb-build --pull registry.lan/security/vulndb:latest --key cosign.pub --login "$login" -o /tmp/vulns.db
-      image-pipeline --db /tmp/vulns.db --policy scan-policy.yaml --key "$SIGNING_KEY" \
-        --build-arg "PROJECT_VERSION=$(sed -n 's/^version=//p' @target@/maven-archiver/pom.properties)" \
-        . "registry.lan/@group@/@name@:git-$CI_COMMIT_SHORT_SHA" -- --login "$login" >image.ndjson
+      image-pipeline --db /tmp/vulns.db --policy scan-policy.yaml --key "$SIGNING_KEY" --chart @chart@ \
+        @build_argument@. "registry.lan/@group@/@name@:git-$CI_COMMIT_SHORT_SHA" -- --login "$login" >image.ndjson
     secrets: {SIGNING_KEY: {file: signing-key}, REGISTRY: {login: registry-push}}
+    secret_scope: signing
     artifacts: image.ndjson
-    branches: main
+    branches: @branch@
   - name: deploy
     image: registry.lan/bareplane-ci:@release@
     run: |
       login="$REGISTRY_USER@registry.lan=env:REGISTRY_PASSWORD"
       image=registry.lan/@group@/@name@
       digest=$(jq -r 'select(.record == "push").digest' image.ndjson)
-      img-sign verify --key cosign.pub --login "$login" "$image@$digest"
-      chart-push --repo https://git.lan/@group@/charts.git --token env:CHARTS_TOKEN --branch main -m '@name@ {changes}' \
-        -- helm-bump apply --image "$image:git-$CI_COMMIT_SHORT_SHA@$digest" @group@/@name@/values.yaml
+      chart-push --repo https://git.lan/@group@/charts.git --token env:CHARTS_TOKEN --branch main -m '@name@ {changes}' --history \
+        -- helm-bump release --key "$PWD/cosign.pub" --login "$login" \
+        --image "$image:git-$CI_COMMIT_SHORT_SHA@$digest" @group@/@name@/values.yaml
       rollout-check --wait 10m --timeout 30m --namespace @group@ --deployment @name@ \
         --login "$login" --image "$image@$digest" image.ndjson
     secrets: {CHARTS_TOKEN: charts-token, KUBECONFIG: {file: kube-live}, REGISTRY: {login: registry-push}}
     deployment: production
-    branches: main
+    branches: @branch@

@@ -1,0 +1,81 @@
+//! Describes the build of each module of a Maven project.
+
+use cli::Result;
+
+use super::application::{Application, Build, DEFAULT_JAVA_VERSION, supported_java};
+use super::pom::{self, Module};
+use super::sources;
+
+/// A POM's own `testFailureIgnore` wins over the option, and older Surefire and Failsafe then ignore a crashed JVM too.
+const COMMANDS: [&str; 3] = [
+    "log=$(mktemp)",
+    "mvn -B verify -Dmaven.test.failure.ignore=false | tee \"$log\"",
+    "if grep -q SurefireBooterForkException \"$log\"; then echo 'the JVM of the tests has crashed'; exit 1; fi",
+];
+
+pub(super) fn candidates() -> Result<Vec<Application>> {
+    let modules = pom::read_modules()?;
+    let build_files: Vec<_> = modules.iter().map(|module| module.directory.join("pom.xml")).collect();
+    let archives =
+        modules.iter().filter(|module| ["jar", "war", "quarkus"].contains(&module.get("packaging").as_str()));
+    Ok(archives.map(|module| Application { build_files: build_files.clone(), ..describe(module) }).collect())
+}
+
+fn describe(module: &Module) -> Application {
+    let java = supported_java(module.java_version().unwrap_or(DEFAULT_JAVA_VERSION));
+    let target = module.directory.join("target").display().to_string();
+    let (artifact, output, image_path, jar) = if module.is_quarkus() {
+        let directory = format!("{target}/quarkus-app");
+        (directory.clone(), directory, "/app/", "/app/quarkus-run.jar")
+    } else {
+        let archive = module.directory.join(module.archive_path());
+        let all_archives = archive.with_file_name(format!("*.{}", module.get("packaging")));
+        (all_archives.display().to_string(), archive.display().to_string(), "/app/app.jar", "/app/app.jar")
+    };
+    Application {
+        id: module.get("artifactId"),
+        group_id: module.get("groupId"),
+        directory: module.directory.clone(),
+        java,
+        is_java_stated: module.java_version().is_some(),
+        obstacle: find_obstacle(module),
+        has_packaging_plugin: module.has_spring_boot_plugin() || module.is_runnable(),
+        has_main_method: !sources::main_classes(&module.directory).is_empty(),
+        build_text: sources::read(&module.directory.join("pom.xml")),
+        build_files: Vec::new(),
+        build: Build {
+            image: format!("maven:3.9-eclipse-temurin-{java}"),
+            commands: COMMANDS.map(str::to_owned).into(),
+            artifacts: vec![artifact, format!("{target}/maven-archiver")],
+            reports: "**/target/*-reports",
+            report_files: "*.xml",
+            version: Some(module.get("version")),
+            version_command: Some(format!("sed -n 's/^version=//p' {target}/maven-archiver/pom.properties")),
+            output,
+            image_path,
+            java_arguments: vec!["-jar".to_owned(), jar.to_owned()],
+        },
+    }
+}
+
+fn find_obstacle(module: &Module) -> Option<(String, &'static str)> {
+    let id = module.get("artifactId");
+    if module.is_runnable() {
+        None
+    } else if module.has_spring_boot_plugin() {
+        Some((
+            format!("no execution of `repackage` is known to make {id} runnable"),
+            "add one to spring-boot-maven-plugin, unless a parent POM has it",
+        ))
+    } else if module.get("packaging") == "war" {
+        Some((
+            format!("{id} is a war, which needs a servlet container"),
+            "use an image such as tomcat in the Dockerfile, and copy the war into its webapps",
+        ))
+    } else {
+        Some((
+            format!("no known plugin makes {id} runnable"),
+            "add maven-shade-plugin with a main class, or change the ENTRYPOINT of the Dockerfile",
+        ))
+    }
+}
