@@ -2,9 +2,11 @@
 # delivery-stages puts only commits of the delivered branch into the chart. Git, chart-push and helm-bump are real;
 # delivery-pipeline has the real build, registry and cluster.
 # Weight: 0.5
-# Needs: need git=git
+# Needs: need git=git, need_registry
 . "$(dirname "$0")/../lib.sh"
-requires git
+uses registry
+requires git docker-registry
+trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
 export GIT_CONFIG_GLOBAL=/dev/null GIT_{AUTHOR,COMMITTER}_NAME=person GIT_{AUTHOR,COMMITTER}_EMAIL=person@lan
 cd "$WORK"
 mkdir bin copy && cp "$ROOT/scripts/delivery-stages" copy
@@ -85,6 +87,20 @@ expect 1 send_event refs/heads/draft "$unreviewed"
 assert_stderr 'the JVM of the tests has crashed'
 mv bin/passing-maven bin/maven
 proved "a crashed JVM or a module's failed test stops the delivery, but not that of a project in a build directory"
+
+registry_plain "$WORK"
+signing_keys own
+cp settings plain-settings && cp bin/image-pipeline plain-pipeline
+echo "IMAGES=$PLAIN_REGISTRY PUBLIC_KEY=own.pub CHARTS=$WORK/signed.git" >>settings
+printf '#!/bin/bash\nimg-push --sign-key own.key %q "${@: -2:1}"\n' "$ROOT/tests/fixtures/examples/images/app" >bin/image-pipeline
+sed -i "s|images.lan|$PLAIN_REGISTRY|" seed/web/mail/values.yaml
+git -C seed commit -qam registry && git clone -q --bare seed signed.git
+expect 0 send_event refs/heads/draft "$unreviewed"
+git clone -q signed.git person && git -C person revert --no-edit HEAD >/dev/null && git -C person push -q
+expect 1 send_event refs/heads/draft "$unreviewed"
+grep -q '1.0.3 is withdrawn' "reports/$unreviewed/charts.log" || fail "another reason: $(cat "reports/$unreviewed/charts.log")"
+mv plain-settings settings && mv plain-pipeline bin/image-pipeline
+proved "with a public key, a repeated event does not bring back a reverted release"
 
 echo changed >policy
 expect 2 send_event refs/heads/draft "$unreviewed"

@@ -61,6 +61,7 @@ impl Log {
     /// Fails at the first line that is not understood: skipping it could lose a withdrawal.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut log = Self::default();
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
             if line.is_empty() || line == HEADER || line.starts_with(END_OF_IMAGE) {
                 continue;

@@ -59,6 +59,7 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
         _ => None,
     };
     let text: String = content.iter().filter_map(to_ascii).collect();
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut sections = vec![(Vec::new(), String::new())];
     let mut is_in_block = false;
     for (index, line) in text.split('\n').enumerate() {
@@ -96,7 +97,7 @@ fn keys_of(content: &[u8], repositories: &[String]) -> Result<Vec<TrustedKey>, E
 
 fn parse_scope(line: &str) -> Option<Vec<String>> {
     let (name, list) = line.split('#').next()?.split_once(':')?;
-    let words = list.split([' ', '\t', '\r', ',']).filter(|word| !word.is_empty());
+    let words = list.split([' ', '\t', ',']).filter(|word| !word.is_empty());
     let patterns: Vec<_> = words.map(|word| word.trim_matches(['"', '\'']).to_owned()).collect();
     let is_valid = |pattern: &String| {
         pattern == "*"

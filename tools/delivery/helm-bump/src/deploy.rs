@@ -15,7 +15,7 @@ use crate::log_file::{self, LogFile};
 use crate::plan::{self, ValueEdits};
 use crate::published::{Presence, Published};
 use crate::rendering::image_name;
-use crate::{ChartArgs, ReleaseArgs, environments, releases};
+use crate::{ChartArgs, ReleaseArgs, environments, image, releases};
 
 /// A version that stands in for the chart's default while another file is edited.
 const MASK_TAG: &str = "0.0.1";
@@ -36,11 +36,19 @@ fn now() -> String {
 }
 
 impl<'a> Environment<'a> {
-    pub(crate) fn open(args: &'a ReleaseArgs) -> cli::Result<Self> {
+    /// Reads the file and its history. Unless `needs_git` is set, a history that Git cannot read is only a warning.
+    pub(crate) fn open(args: &'a ReleaseArgs, needs_git: bool) -> cli::Result<Self> {
         let image = args.image.parse().context("reading --image")?;
         let file = EditedFile::read(&Input::File(args.files[0].clone()))?;
         let helm = args.chart.helm(RenderMode::Auto)?;
-        let history = History::read(&file, &args.chart, &helm, &image)?;
+        let history = match History::read(&file, &args.chart, &helm, &image) {
+            Err(error) if !needs_git => {
+                let history = History::read_without_git(&file, &helm, &image)?;
+                image::warn(&error);
+                history
+            }
+            history => history?,
+        };
         Ok(Self { args, image, named: releases::named_release(&args.image), file, helm, history })
     }
 
@@ -195,7 +203,7 @@ impl<'a> Environment<'a> {
         set_image(
             &mut files,
             &image,
-            ChartEdits { app_version: None, bump: self.args.bump },
+            ChartEdits { app_version: self.args.app_version.as_deref(), bump: self.args.bump },
             masked_helm.as_ref().unwrap_or(&self.helm),
         )?;
         let is_changed = files.iter().any(|file| file.is_changed() && !file.is_chart);

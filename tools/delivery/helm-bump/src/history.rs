@@ -51,14 +51,8 @@ impl History {
         helm: &Helm,
         image: &Reference,
     ) -> cli::Result<Self> {
-        let (name, log_file) = (image_name(image), LogFile::read(file)?);
-        let running = releases::unique_release(file, helm, &Overrides::new(), image)?;
-        let was_logged = !log_file.log.events(&name).is_empty();
-        let timeline = Timeline::new(&name);
-        let mut history =
-            Self { log_file, timeline, running, is_complete: false, was_logged, commits: Vec::new() };
-        let path = std::fs::canonicalize(&file.name).ok();
-        if let Some(path) = path
+        let mut history = Self::empty(file, helm, image)?;
+        if let Ok(path) = std::fs::canonicalize(&file.name)
             && let Some(repository) = Repository::containing(&path)
             && !repository.is_shallow()?
         {
@@ -73,11 +67,33 @@ impl History {
                 history.replay(&repository, &sources, file, helm, image)?;
             }
         }
-        history.timeline.read(history.log_file.log.events(&name));
-        if let Some(running) = &history.running {
-            history.timeline.observe(Action::Found, running, None);
+        Ok(history.with_working_tree(image))
+    }
+
+    /// Reads the log alone.
+    pub(crate) fn read_without_git(file: &EditedFile, helm: &Helm, image: &Reference) -> cli::Result<Self> {
+        Ok(Self::empty(file, helm, image)?.with_working_tree(image))
+    }
+
+    fn empty(file: &EditedFile, helm: &Helm, image: &Reference) -> cli::Result<Self> {
+        let name = image_name(image);
+        let log_file = LogFile::read(file)?;
+        Ok(Self {
+            running: releases::unique_release(file, helm, &Overrides::new(), image)?,
+            was_logged: !log_file.log.events(&name).is_empty(),
+            timeline: Timeline::new(&name),
+            is_complete: false,
+            commits: Vec::new(),
+            log_file,
+        })
+    }
+
+    fn with_working_tree(mut self, image: &Reference) -> Self {
+        self.timeline.read(self.log_file.log.events(&image_name(image)));
+        if let Some(running) = &self.running {
+            self.timeline.observe(Action::Found, running, None);
         }
-        Ok(history)
+        self
     }
 
     fn replay(

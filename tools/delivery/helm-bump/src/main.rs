@@ -293,12 +293,15 @@ struct ReleaseArgs {
     /// The image; with a tag or digest, only that release is set or rolled back
     #[arg(long, value_name = "NAME[:TAG][@DIGEST]")]
     image: String,
+    /// New `appVersion` of the chart
+    #[arg(long, value_name = "VERSION", value_parser = arguments::parse_version)]
+    app_version: Option<String>,
     /// Raise this part of the chart's own version if anything changes
     #[arg(long, value_name = "PART")]
     bump: Option<Bump>,
     #[command(flatten)]
     chart: ChartArgs,
-    /// File of the environment, and for --bump its Chart.yaml
+    /// File of the environment, and for --app-version or --bump its Chart.yaml
     #[arg(required = true, num_args = 1..=2)]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -417,9 +420,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Command::Status(args) => status::run(args, out),
-        Command::Release { moving_tag, release } => Environment::open(release)?.release(*moving_tag, out),
-        Command::Promote { from, release } => Environment::open(release)?.promote(from, out),
-        Command::Rollback { release } => Environment::open(release)?.roll_back(out),
+        Command::Release { moving_tag, release } => {
+            Environment::open(release, true)?.release(*moving_tag, out)
+        }
+        Command::Promote { from, release } => Environment::open(release, false)?.promote(from, out),
+        Command::Rollback { release } => Environment::open(release, true)?.roll_back(out),
         Command::Allow { image, chart, file } => deploy::allow(image, chart, file, out),
     }
 }

@@ -225,8 +225,10 @@ impl TagSelector<'_> {
                 Err(_) => return Ok(None),
             }
         }
-        // A word such as `unreleased` only holds the place of the first release.
-        let is_placeholder = pinned_digest.is_none() && !tag.contains(|c: char| c.is_ascii_digit());
+        // A tag that the rules would never select, or a word such as `unreleased`, holds the place of the first release.
+        let rules = self.options.rules;
+        let is_word = rules.allow.is_empty() && !tag.contains(|c: char| c.is_ascii_digit());
+        let is_placeholder = pinned_digest.is_none() && (is_word || rules.rank(&tag, None).is_err());
         if is_placeholder || self.options.allow_downgrade {
             return Ok(None);
         }

@@ -30,7 +30,7 @@
 //! `scan-policy.yaml` and a Helm chart that it lacks. It finds the default branch, the version of Java, the port and the
 //! directories of log files. Of several modules it takes the one that is an application; `--name` selects another.
 //! Warnings name what it cannot decide, and what will not work on a default runner or in a pod. It does not run the
-//! build, and reads neither parents outside the directory nor Maven profiles that are not active by default.
+//! build, and reads neither parents outside the directory nor Maven profiles that a property or the JDK activates.
 //!
 //! Given hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
 //! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.

@@ -31,6 +31,8 @@ pub(super) struct Module {
     /// The settings of `pluginManagement`, which count for a plugin that the build uses.
     managed_plugins: Plugins,
     has_spring_boot_parent: bool,
+    /// The plugins of profiles that are active in each module that has a certain file.
+    conditional_plugins: Vec<(String, Plugins)>,
 }
 
 /// Returns the modules of the current directory.
@@ -68,6 +70,16 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
         let (name, value) = setting(node);
         module.properties.insert(format!("project.{name}"), value);
     }
+    for profile in elements(project, &["profiles"]) {
+        let Some((_, file)) =
+            elements(profile, &["activation", "file"]).map(setting).find(|(name, _)| name == "exists")
+        else {
+            continue;
+        };
+        let mut plugins = Plugins::new();
+        add_plugins(&mut plugins, elements(profile, &["build", "plugins"]));
+        module.conditional_plugins.push((without_base_directory(&file), plugins));
+    }
     for section in &sections {
         add_plugins(&mut module.plugins, elements(*section, &["build", "plugins"]));
         add_plugins(
@@ -79,8 +91,19 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
         let path = module.directory.join(name);
         read(&if path.is_file() { path } else { path.join("pom.xml") }, &module, depth + 1, modules)?;
     }
+    for (file, plugins) in module.conditional_plugins.clone() {
+        if module.directory.join(file).exists() {
+            for (name, settings) in plugins {
+                module.plugins.entry(name).or_default().extend(settings);
+            }
+        }
+    }
     modules.push(module);
     Ok(())
+}
+
+fn without_base_directory(path: &str) -> String {
+    path.replace("${project.basedir}/", "").replace("${basedir}/", "")
 }
 
 fn add_plugins<'a>(plugins: &mut Plugins, nodes: impl Iterator<Item = Node<'a, 'a>>) {
@@ -182,10 +205,7 @@ impl Module {
             Some(file) => file.replace("${project.build.finalName}", name),
             None => format!("target/{}", self.archive_name().replace("${project.build.finalName}", name)),
         };
-        let path = path
-            .replace("${project.build.directory}", "target")
-            .replace("${project.basedir}/", "")
-            .replace("${basedir}/", "");
+        let path = without_base_directory(&path.replace("${project.build.directory}", "target"));
         self.expand(&path.replace("${project.version}", VERSION_VARIABLE))
     }
 
