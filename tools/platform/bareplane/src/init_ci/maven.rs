@@ -6,22 +6,29 @@ use super::application::{Application, Build, DEFAULT_JAVA_VERSION, supported_jav
 use super::pom::{self, Module};
 use super::sources;
 
-/// A POM's own `testFailureIgnore` wins over the option, and older Surefire and Failsafe then ignore a crashed JVM too.
-const COMMANDS: [&str; 3] = [
-    "log=$(mktemp)",
-    "mvn -B verify -Dmaven.test.failure.ignore=false | tee \"$log\"",
-    "if grep -q SurefireBooterForkException \"$log\"; then echo 'the JVM of the tests has crashed'; exit 1; fi",
-];
+fn commands(signs_artifacts: bool) -> Vec<String> {
+    // The build has no GPG key, and it is the image that gets signed.
+    let options = if signs_artifacts { " -Dgpg.skip" } else { "" };
+    // A POM's `testFailureIgnore` wins over the option, and older Surefire and Failsafe then ignore a crashed JVM too.
+    vec![
+        "log=$(mktemp)".to_owned(),
+        format!("mvn -B verify -Dmaven.test.failure.ignore=false{options} | tee \"$log\""),
+        "if grep -q SurefireBooterForkException \"$log\"; then echo 'the JVM of the tests has crashed'; exit 1; fi".to_owned(),
+    ]
+}
 
 pub(super) fn candidates() -> Result<Vec<Application>> {
     let modules = pom::read_modules()?;
     let build_files: Vec<_> = modules.iter().map(|module| module.directory.join("pom.xml")).collect();
+    let signs_artifacts = modules.iter().any(Module::signs_artifacts);
     let archives =
         modules.iter().filter(|module| ["jar", "war", "quarkus"].contains(&module.get("packaging").as_str()));
-    Ok(archives.map(|module| Application { build_files: build_files.clone(), ..describe(module) }).collect())
+    Ok(archives
+        .map(|module| Application { build_files: build_files.clone(), ..describe(module, signs_artifacts) })
+        .collect())
 }
 
-fn describe(module: &Module) -> Application {
+fn describe(module: &Module, signs_artifacts: bool) -> Application {
     let java = supported_java(module.java_version().unwrap_or(DEFAULT_JAVA_VERSION));
     let target = module.directory.join("target").display().to_string();
     let (artifact, output, image_path, jar) = if module.is_quarkus() {
@@ -45,7 +52,7 @@ fn describe(module: &Module) -> Application {
         build_files: Vec::new(),
         build: Build {
             image: format!("maven:3.9-eclipse-temurin-{java}"),
-            commands: COMMANDS.map(str::to_owned).into(),
+            commands: commands(signs_artifacts),
             artifacts: vec![artifact, format!("{target}/maven-archiver")],
             reports: "**/target/*-reports",
             report_files: "*.xml",

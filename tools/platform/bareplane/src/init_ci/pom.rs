@@ -174,6 +174,10 @@ impl Module {
             .find_map(|text| self.expand(text).trim_start_matches("1.").parse().ok())
     }
 
+    pub(super) fn signs_artifacts(&self) -> bool {
+        self.plugins.contains_key("maven-gpg-plugin")
+    }
+
     pub(super) fn is_quarkus(&self) -> bool {
         self.plugins.contains_key("quarkus-maven-plugin")
     }
