@@ -71,6 +71,8 @@ build 'ENTRYPOINT ["./fat.jar"]' && assert_fails entry-point
 build 'COPY --chmod=600 fat.jar /app/' "$start" && assert_fails main-class
 echo 'JAVA_VERSION="1.8.0_452"' >context/jre/release
 build "$start" && assert_fails java-version
+build 'ENTRYPOINT ["java", "-XX:MaxRAMPercentage=60", "-jar", "fat.jar"]' && assert_fails java-version
+assert_stderr 60.0
 echo 'JAVA_VERSION="11"' >context/jre/release
 proved "a missing program, a wrong mode and an old Java fail"
 

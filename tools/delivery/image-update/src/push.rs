@@ -69,7 +69,7 @@ pub(crate) fn run(settings: &Settings, is_plan: bool, out: &mut Out) -> cli::Res
             proposal.print_messages();
         }
     }
-    out.write(&output.stdout)?;
+    out.write_rows(&output.stdout)?;
     output.print_messages();
     Ok(Answer::ChildStatus(if output.status == 0 { report.status } else { output.status }))
 }

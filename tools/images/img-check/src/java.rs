@@ -187,7 +187,8 @@ pub(crate) fn check(
     };
     findings.push(MAIN_CLASS.finding(target, Status::Pass).with_current(name.replace('/', ".")));
     if let Some(class) = class_path.class(&name) {
-        findings.push(check_version(target, &class, java.and_then(|java| runtime_version(&java, files))));
+        let version = java.and_then(|java| runtime_version(&java, files));
+        findings.push(check_version(target, &class, version, &words));
         findings.push(check_dependencies(target, &name, &class_path));
     }
     let read = |name: &str| Some(String::from_utf8_lossy(&class_path.read(name)?).into_owned());
@@ -257,7 +258,15 @@ fn runtime_version(java: &str, files: &FileSystem) -> Option<u16> {
     version.strip_prefix("1.").unwrap_or(version).split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
-fn check_version(target: &str, class: &Class, runtime_version: Option<u16>) -> Finding {
+fn check_version(target: &str, class: &Class, runtime_version: Option<u16>, words: &[&str]) -> Finding {
+    let is_integer_percentage =
+        |word: &&&str| word.split_once("RAMPercentage=").is_some_and(|(_, value)| !value.contains('.'));
+    if runtime_version == Some(8)
+        && let Some(option) = words.iter().find(is_integer_percentage)
+    {
+        let rule = JAVA_VERSION.fix("write the percentage with a fraction, such as 60.0");
+        return rule.finding(target, Status::Fail).with_current(format!("Java 8 rejects {option}"));
+    }
     let needed = class.java_version;
     let finding = match runtime_version {
         Some(version) => JAVA_VERSION

@@ -20,7 +20,7 @@
 //! - `entry-point`: the program exists, and the user may execute it.
 //! - `main-class`: for `java -jar` or `java -cp`, also inside a plain `sh -c`: the user may read the archive, and it has
 //!   the class to start.
-//! - `java-version`: the image's Java loads that class.
+//! - `java-version`: the image's Java loads that class. Java 8 also needs a fraction in `-XX:MaxRAMPercentage`.
 //! - `dependencies`: the class path has each class that the main class refers to. If only other classes of the
 //!   application lack one, it may be optional: that is a warning, unless the image has no library at all.
 //! - `user`: if the chart sets `runAsNonRoot`, the user is a number other than 0, as the kubelet demands.

@@ -129,7 +129,7 @@ fn render_dockerfile(application: &Application) -> String {
     // An application that writes to a relative path, such as a log or an embedded database, needs a directory for that.
     format!(
         "FROM eclipse-temurin:{}-jre\n{version}COPY {} {}\nUSER 10001\nWORKDIR /tmp\n\
-         ENTRYPOINT [\"java\", \"-XX:MaxRAMPercentage=60\", {}]\n",
+         ENTRYPOINT [\"java\", \"-XX:MaxRAMPercentage=60.0\", {}]\n",
         application.java,
         build.output,
         build.image_path,
