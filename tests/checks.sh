@@ -21,7 +21,7 @@ lint_python() {
     "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,pods}.py \
       tools/*/spark-render/templates/{common,query}.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,idle_pods,kafka_coordinator}.py tests/conformance/*.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/soak && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys
+    "${mypy[@]}" --strict --exclude 'test_' tests/soak tests/oracles/release_histories && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys
 }
 
 # install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.

@@ -29,7 +29,12 @@ create_environments() {
   jq -n --arg name "$image" --arg here "$PWD" --arg key "$WORK/own.pub" '{endpoints: {charts: "\($here)/git/charts.git"},
     image_updates: {images: [{$name, file: "basket/values.yaml", public_key: $key}]}}' >settings.json
 }
-update() { image-update --settings settings.json >&2; }
+update() {
+  # In the previous release it is a script, which today's program must not hide.
+  local program=$RELEASE/scripts/image-update
+  [ -e "$program" ] || program='image-update'
+  "$program" --settings settings.json >&2
+}
 guide() {
   bash -c "$(grep "^chart-push.* helm-bump $1" "$RELEASE/docs/delivery.md" | sed "s|registry.lan|$PLAIN_REGISTRY|; s|--branch|--repo git/charts.git &|")" >&2
 }

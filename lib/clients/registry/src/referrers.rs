@@ -74,7 +74,7 @@ impl Remote {
             // A garbage collection may have removed a listed manifest, and the registry would reject the index with it.
             for listed in std::mem::take(&mut index.manifests) {
                 let is_replaced = listed.digest == entry.digest || Some(&listed.digest) == superseded_digest;
-                if !is_replaced && self.digest(listed.digest.as_str())?.is_some() {
+                if !is_replaced && !matches!(self.digest(listed.digest.as_str()), Ok(None)) {
                     index.manifests.push(listed);
                 }
             }

@@ -243,6 +243,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_secret_scope_is_an_environment_without_a_deployment() {
+        let rendered =
+            render(&crate::document::parse("stages: [{name: a, run: x, secret_scope: signing}]").unwrap())
+                .unwrap();
+        assert!(
+            rendered.contains("  environment:\n    name: \"signing\"\n    action: prepare\n"),
+            "{rendered}"
+        );
+        assert!(!rendered.contains("resource_group"), "{rendered}");
+    }
+
+    #[test]
     fn every_job_has_its_own_timeout() {
         let document = "{timeout: 3h, stages: [{name: a, run: make}, {name: b, run: make, timeout: 90s}]}";
         let rendered = render(&crate::document::parse(document).unwrap()).unwrap();
