@@ -135,3 +135,16 @@ update 0 && assert_runs 2.2.0
 assert_stderr 'eu/values.yaml has no version of its own'
 [ "$(tags_of_releases)" = $((count + 1)) ] || fail "the release has no tag of its own"
 proved "a plan tags nothing, a release does; an Argo CD application that follows the edited file is named"
+
+# The guide allows 1.5.0 in production, which was renamed above.
+git -C charts mv basket/values-{prod,live}.yaml && commit_and_push charts "the former name"
+release_bad=(edit --history -- helm-bump release --image "$image:1.5.0@${digests[1.5.0]}" basket/values-live.yaml)
+expect 1 "${release_bad[@]}"
+expect 0 guide allow
+expect 0 "${release_bad[@]}" && assert_runs 1.5.0 basket/values-live.yaml
+signing_keys charts/new
+expect 0 env -C charts bash -eo pipefail -c "$(grep -A 1 '^helm-bump status' "$ROOT/docs/delivery.md" | sed "s|registry.lan|$PLAIN_REGISTRY|")"
+{ echo "repositories: $image" && cat charts/new.pub; } >charts/trusted-keys.pem && rm charts/new.{key,pub}
+commit_and_push charts "only the new key"
+expect 0 edit -- helm-bump rollback --image "$image:2.2.0" $values && assert_runs 2.0.1
+proved "the guide's commands allow a withdrawn release, and sign with a new key what a rollback needs"

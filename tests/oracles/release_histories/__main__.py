@@ -50,7 +50,7 @@ class Team:
         version = f"tag: {first.tag}\n  digest: {first.digest}" if self.has_updater else f"tag: {first}"
         for file in FILES:
             image = f"image:\n  repository: {self.image}\n  {version}\n" if file == STAGING else ""
-            (chart / file).write_text(f"replicas: 1\n\n# The release.\n{image}")
+            (chart / file).write_text(f"replicas: 1\nteam: {self.name}\n{image}")
 
 
 class History:
@@ -87,18 +87,18 @@ class History:
         if is_revertible:
             team.revertible.add(file)
 
-    def run_delivery(self, team: Team, *push_options: str, is_held: bool = False) -> str:
+    def run_delivery(self, team: Team, *push_options: str, status: int = 0) -> str:
         """Runs the updater or the pipeline's last stage for the latest build, and returns its messages."""
         if team.has_updater:
             team.unrecorded.discard(STAGING)
-            return run("image-update", "--settings", "settings.json").stderr
+            return run("image-update", "--settings", "settings.json", status=status).stderr
         arguments = self.arguments(team, STAGING, f":{team.builds[-1]}")
-        return site.helm_bump("release", *arguments, push_options=("--history", *push_options), status=int(is_held)).stderr
+        return site.helm_bump("release", *arguments, push_options=("--history", *push_options), status=status).stderr
 
     def deliver(self, team: Team, merge_style: str | None = None) -> None:
         staging, build = team.environments[STAGING], team.builds[-1]
         is_held, is_new = staging.is_withdrawn(build), build != staging.running
-        messages = self.run_delivery(team, *(["--merge-request"] if merge_style else []), is_held=is_held)
+        messages = self.run_delivery(team, *(["--merge-request"] if merge_style else []), status=int(is_held and not team.has_updater))
         if merge_style:
             self.check()
             site.merge_open_request(merge_style)
@@ -119,10 +119,14 @@ class History:
 
     def release_to_protected_branch(self, team: Team) -> None:
         site.api("POST", f"{site.REPOSITORY}/branch_protections", {"rule_name": "main", "enable_push": False})
-        if self.rng.random() < 0.7:
-            # This one is replaced in the open request, and never runs.
-            team.publish(team.next_tag())
-            self.run_delivery(team, "--merge-request")
+        # This one is declined, or replaced in the open request, and never runs.
+        team.publish(team.next_tag())
+        self.run_delivery(team, "--merge-request")
+        if self.rng.random() < 0.5:
+            (request,) = site.api("GET", f"{site.REPOSITORY}/pulls?state=open")
+            site.api("PATCH", f"{site.REPOSITORY}/pulls/{request['number']}", {"state": "closed"})
+            assert "was closed" in self.run_delivery(team, "--merge-request", status=1)
+            self.outcomes["declined"] += 1
         team.publish(team.next_tag())
         style = self.rng.choice(["merge", "squash", "rebase"])
         self.deliver(team, style)
