@@ -42,6 +42,7 @@ targets! {
     iceberg
     intake
     ipmi
+    java_applications
     java_archives
     jq
     junit
@@ -66,6 +67,7 @@ targets! {
     platform
     redfish
     registry
+    release_logs
     rpm_databases
     rules
     sbom

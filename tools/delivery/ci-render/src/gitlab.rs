@@ -95,6 +95,10 @@ fn render_job(
     if let Some(name) = &stage.deployment {
         job_yaml += &format!("  environment: {0}\n  resource_group: {0}\n", yaml_string(name));
     }
+    if let Some(name) = &stage.secret_scope {
+        // With this action, the job gets the environment's variables and counts as no deployment.
+        job_yaml += &format!("  environment:\n    name: {}\n    action: prepare\n", yaml_string(name));
+    }
     job_yaml += &render_conditions(stage);
     job_yaml += &render_cache(&stage.cache);
     job_yaml += &render_variables(
@@ -237,6 +241,18 @@ fn format_duration(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_scope_is_an_environment_without_a_deployment() {
+        let rendered =
+            render(&crate::document::parse("stages: [{name: a, run: x, secret_scope: signing}]").unwrap())
+                .unwrap();
+        assert!(
+            rendered.contains("  environment:\n    name: \"signing\"\n    action: prepare\n"),
+            "{rendered}"
+        );
+        assert!(!rendered.contains("resource_group"), "{rendered}");
+    }
 
     #[test]
     fn every_job_has_its_own_timeout() {
