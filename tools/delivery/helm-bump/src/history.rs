@@ -168,22 +168,32 @@ impl History {
     /// Returns a record for each release, the running one last.
     pub(crate) fn records(&self, running: &ChartImage) -> Vec<ChartImage> {
         let mut records: Vec<ChartImage> = Vec::new();
-        for (index, event) in self.timeline.events().iter().enumerate() {
-            if event.action == Action::Superseded {
-                records.pop_if(|last| releases::release_of(last).is_same(&event.release));
-            }
-            if matches!(event.action, Action::Withdrawn | Action::Allowed | Action::Superseded) {
-                continue;
-            }
-            if let Some(last) =
-                records.last_mut().filter(|last| releases::release_of(last).is_same(&event.release))
+        let (events, mut replay) = (self.timeline.events(), Timeline::new(&running.image));
+        for (index, event) in events.iter().enumerate() {
+            replay.record(event.action, &event.release, event.time.as_deref());
+            let next_action = events.get(index + 1).map(|next| next.action);
+            let has_own_return = matches!(
+                next_action,
+                Some(Action::Withdrawn | Action::Restored | Action::Set | Action::Promoted)
+            );
+            let release = match (event.action, replay.standing().last()) {
+                // A revert leaves only its withdrawals.
+                (Action::Withdrawn, Some(earlier)) if !has_own_return => &earlier.release,
+                (Action::Withdrawn | Action::Allowed, _) => continue,
+                (Action::Superseded, _) => {
+                    records.pop_if(|last| releases::release_of(last).is_same(&event.release));
+                    continue;
+                }
+                _ => &event.release,
+            };
+            if let Some(last) = records.last_mut().filter(|last| releases::release_of(last).is_same(release))
             {
-                last.digest = last.digest.take().or_else(|| event.release.digest.clone());
+                last.digest = last.digest.take().or_else(|| release.digest.clone());
                 continue;
             }
             records.push(ChartImage {
-                tag: event.release.tag.clone(),
-                digest: event.release.digest.clone(),
+                tag: release.tag.clone(),
+                digest: release.digest.clone(),
                 commit: self.commits.get(index).cloned(),
                 released_at: event.time.clone(),
                 ..running.clone()
