@@ -4,7 +4,7 @@ name: rest
 databases:
   shop: {url: "postgres://app@db/shop"}
   store: {url: "mysql://app@db/store"}
-  other: {url: "jdbc:h2:mem:other", driver: org.h2.Driver, user: app}
+  other: {url: "jdbc:hsqldb:mem:other", driver: org.hsqldb.jdbc.JDBCDriver, user: app}
 kafka:
   brokers: ["kafka:9092"]
   login: {user: shop, password: env:PASSWORD, ca_file: ca.crt}

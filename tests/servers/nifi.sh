@@ -27,9 +27,9 @@ need_nifi() {
   }
 }
 
-# H2 stands for a database that our commands cannot read.
-H2_JAR=$NIFI_DRIVERS/h2-2.3.232.jar
-need_h2() { need_nifi && { [ -e "$H2_JAR" ] || nifi_fetch drivers one com.h2database:h2:2.3.232; }; }
+# HSQLDB stands for a database that our commands cannot read.
+HSQLDB_JAR=$NIFI_DRIVERS/hsqldb-2.7.4.jar
+need_hsqldb() { need_nifi && { [ -e "$HSQLDB_JAR" ] || nifi_fetch drivers one org.hsqldb:hsqldb:2.7.4; }; }
 
 # Prints the fingerprint of the installation. Any change to the code of these functions installs NiFi again.
 nifi_made_of() { { declare -f nifi_install nifi_fetch nifi_pack && cat "$ROOT"/tests/standins/nifi/*.java; } | sha256sum; }

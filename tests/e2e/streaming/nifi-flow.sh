@@ -3,12 +3,12 @@
 # kafka-relay`. That holds with NiFi's own processors and with record-clean embedded. A broker outage loses nothing, and
 # changes are planned, applied once and undone.
 # Weight: 1.25
-# Needs: need_databases, need_kafka, need_h2, need haproxy=haproxy
+# Needs: need_databases, need_kafka, need_hsqldb, need haproxy=haproxy
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka databases nifi
 need_databases || skip "a database is missing"
 need_kafka || skip "Kafka is missing"
-need_h2 || skip "NiFi is missing"
+need_hsqldb || skip "NiFi is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; nifi_down "$WORK/nifi"; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; mariadb_down "$WORK/maria"; end_test $status' EXIT
 cd "$WORK"
@@ -156,16 +156,23 @@ apply_and_run late
 [ "$(rows Z | jq -j .id)" = 111122223333 ] || fail "after the overlap, the topic has $(rows Z)"
 proved "with an overlap, a row that commits late is read once"
 
-"$NIFI_JAVA" -cp "$H2_JAR" org.h2.tools.Shell -url "jdbc:h2:$WORK/h2" -user app -password "$DB_PASSWORD" >"$OUT" \
-  -sql 'CREATE TABLE "sales"("id" int, "at" timestamp); INSERT INTO "sales" VALUES (1, now() - 1), (2, now())'
+cat >Sales.java <<'END'
+void main(String[] arguments) throws Exception {
+  var statement = java.sql.DriverManager.getConnection(arguments[0], "app", "app-secret").createStatement();
+  statement.execute("CREATE TABLE \"sales\" (\"id\" int, \"at\" timestamp)");
+  statement.execute("INSERT INTO \"sales\" VALUES (1, localtimestamp - 1 DAY), (2, localtimestamp)");
+  statement.execute("SHUTDOWN");
+}
+END
+expect 0 "$NIFI_JAVA" -cp "$HSQLDB_JAR" Sales.java "jdbc:hsqldb:file:$WORK/sales"
 kafka_topic H 1
 {
   document other H '' '' | sed "/name: orders/,\$d; s/key: .order_id.//
-    /^kafka/i\\  H: {url: 'jdbc:h2:$WORK/h2', driver: org.h2.Driver, user: app, password: env:DB_PASSWORD}"
+    /^kafka/i\\  H: {url: 'jdbc:hsqldb:file:$WORK/sales', driver: org.hsqldb.jdbc.JDBCDriver, user: app, password: env:DB_PASSWORD}"
   echo '  - {name: sales, engine: nifi, from: H, table: sales, mode: incremental, cursor: [at, id], overlap: 1h, to: H}'
 } >other.yaml
 apply_and_run other
-[ "$(rows H | jq -j .id)" = 1 ] || fail "from H2, the topic has $(rows H)"
+[ "$(rows H | jq -j .id)" = 1 ] || fail "from HSQLDB, the topic has $(rows H)"
 proved "a source reads any database whose JDBC driver the document names"
 
 native_flow() { nifi-flow "$@" --pipeline native.yaml "${connection[@]}" "${drivers[@]}"; }
