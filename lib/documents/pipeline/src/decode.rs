@@ -134,7 +134,7 @@ fn decode_database(field: &Field) -> Option<Database> {
 fn decode_class_name(field: &Field) -> Option<String> {
     let name = field.text()?;
     if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._".contains(c)) {
-        field.report("expected a Java class, such as org.h2.Driver");
+        field.report("expected a Java class, such as org.postgresql.Driver");
     }
     Some(name)
 }
