@@ -63,7 +63,7 @@ def parse(name: str, read: Reader) -> DataFrame:
     # The generator keeps the optimizer from parsing a message again for each column and condition.
     messages = read(STEP["from"][name]["topic"]).where("value is not null").withColumn("row", f.explode(f.array(row)))
     error = f.when(f.isnull("row") | f.col("row")[MALFORMED].isNotNull(), "not a JSON object with the types of `columns`")
-    if STEP["from"][name].get("is_foreign") and not {"before", "after", "record"} & set(schema.names):
+    if STEP["from"][name].get("is_foreign") and not {"record", "op", "before", "after", "unchanged", "src"} & set(schema.names):
         is_change = f.col("value").cast("string").startswith('{"record":"row_change"')
         error = f.when(is_change, "a change record; to read a captured table, name it in the capture's `tables`").otherwise(error)
         error = f.when(error.isNotNull(), error)

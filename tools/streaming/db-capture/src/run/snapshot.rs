@@ -138,14 +138,15 @@ impl Run<'_> {
         }
         let (mut chunks, mut held) = (None, HeldChanges::default());
         if let (Some(range), Sequel::Changes(_)) = (range, &sequel) {
-            if rows.columns.key.first() != Some(&range.column) {
-                // The log identifies rows by another key than the one that they are read by.
+            // The log may identify rows by another key than the one that they are read by.
+            let has_same_key = rows.columns.key.first() == Some(&range.column);
+            let durable = if has_same_key { self.open_held_topic(name, &topic, id)? } else { None };
+            let Some(durable) = durable else {
                 self.tables.entry(name.to_owned()).or_default().is_indivisible = true;
                 drop(rows);
                 return self.start_snapshot(name);
-            }
-            (chunks, held) =
-                (Some(Chunks::new(&rows.columns.key, range)), HeldChanges::durable(self.stream, &topic, id)?);
+            };
+            (chunks, held) = (Some(Chunks::new(&rows.columns.key, range)), durable);
         }
 
         let Table { state, publisher, settings, snapshot, .. } =
@@ -175,6 +176,17 @@ impl Run<'_> {
             Some(Snapshot::new(progress, Stage::Reading(Box::new(rows), Instant::now()), chunks, held));
         self.copying = Some(name.to_owned());
         Ok(None)
+    }
+
+    /// Returns `None` if the brokers refuse the topic for the held changes.
+    fn open_held_topic(&self, name: &str, topic: &str, id: u64) -> cli::Result<Option<HeldChanges>> {
+        match HeldChanges::durable(self.stream, topic, id) {
+            Err(error) if error.status() == 2 => {
+                cli::warn(format!("{name} is read in one transaction instead of chunks: {error}"));
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
     }
 
     /// Returns the first chunk of a table that has several. Their bounds are stored, so the key must be public.
