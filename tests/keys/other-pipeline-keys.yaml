@@ -53,5 +53,7 @@ sinks:
   - {kind: warehouse, name: copy, capture: live, url: "postgres://app@copy/shop", schema: shop}
   - {kind: warehouse, name: load, from: files, topic: joined, url: "redshift://app@c/shop", table: pairs, on_empty: refill}
   - {kind: nosql, name: cache, from: [joined], store: redis, url: "redis://cache", table: pairs, pk: id, sk: at, newer_by: at}
-spark: {version: 4.0.1, offline: true, ui: false, continuous: true}
+spark: {version: 4.0.1, offline: true, ui: false, continuous: true, checkpoints: "s3a://lake/checkpoints"}
+workloads: {totals: {executors: 2}}
+page: {url: "s3://lake/rest.html", charts: [{title: Pairs, sql: SELECT n FROM joined, plot: bar, lake: files}]}
 watch: {lag_max: 100, age_max: 5m, slot_max: 1GiB, freshness: 1h, lost_max: 0}

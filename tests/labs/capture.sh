@@ -46,8 +46,3 @@ assert_failing() {
 
 # Prints the commands that the failed findings on standard input name.
 remedies() { jq -r 'select(.status == "fail").fix | match("db-capture resnapshot .*").string' | sort -u; }
-
-expire_topic() {
-  jq -n --arg topic "$1" '{version: 1, partitions: [{$topic, partition: 0, offset: -1}]}' >"$WORK/offsets.json"
-  kafka_tool DeleteRecordsCommand --offset-json-file "$WORK/offsets.json" >/dev/null
-}

@@ -215,3 +215,9 @@ kafka_has_leaders() {
 }
 
 kafka_coordinator() { kcat -b "$KAFKA" -L -J -t __consumer_offsets 2>/dev/null | jq '.topics[0].partitions[0].leader'; }
+
+# expire_topic TOPIC: deletes the messages of its first partition, as its retention would.
+expire_topic() {
+  jq -n --arg topic "$1" '{version: 1, partitions: [{$topic, partition: 0, offset: -1}]}' >"$WORK/offsets.json"
+  kafka_tool DeleteRecordsCommand --offset-json-file "$WORK/offsets.json" >/dev/null
+}

@@ -80,3 +80,31 @@ need_spark_jars() {
   maven_jars "$ORACLES_CACHE/spark-$1" ${packages[$1]}
 }
 jars_in() { find "$@" -name '*.jar' | paste -sd,; }
+
+# spark_server_up: starts one JVM for many jobs, since its start takes most of the time. $WORK/spark-client stands for spark-submit.
+spark_server_up() {
+  mkfifo "$WORK"/{requests,statuses}
+  cat >"$WORK/spark-server.py" <<'END'
+import contextlib, runpy, sys, traceback
+while True:
+    sys.argv, status = open("requests").read().split(), 0
+    with open("job.log", "w") as log, contextlib.redirect_stderr(log):
+        try:
+            runpy.run_path(sys.argv[0], run_name="__main__")
+        except (SystemExit, Exception):
+            status = 1
+            traceback.print_exc(limit=-2)
+    with open("statuses", "w") as file:
+        print(status, file=file)
+END
+  install /dev/stdin "$WORK/spark-client" <<END
+#!/bin/sh
+while [ "\${1%.py}" = "\$1" ]; do shift; done
+echo "\$@" >$WORK/requests
+status=\$(timeout 600 cat $WORK/statuses)
+cut -c1-600 $WORK/job.log | head -n 30 >&2
+exit "\${status:-3}"
+END
+  spark_submit "$WORK/submit" && job env -C "$WORK" ./submit --conf spark.log.level=ERROR spark-server.py >"$WORK/spark.log" 2>&1 && SPARK_JOB=$JOB
+}
+spark_server_down() { [ -z "${SPARK_JOB:-}" ] || end_job "$SPARK_JOB"; }

@@ -7,7 +7,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses capture spark
 { need_capture && need_spark; } || skip "a component is missing"
-trap 'status=$?; [ -z "${SPARK_JOB:-}" ] || end_job "$SPARK_JOB"; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; end_test $status' EXIT
+trap 'status=$?; spark_server_down; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; end_test $status' EXIT
 cd "$WORK"
 kafka_shared "$WORK/kafka" && postgres_up "$WORK/pg"
 export SHOP_PASSWORD=app-secret
@@ -18,6 +18,7 @@ pg "CREATE TABLE orders (id int PRIMARY KEY, shop int, amount numeric(30,10), da
 
 TOTALS='SELECT day, city, sum(amount) AS total, max(length(note)) AS n FROM orders JOIN shops ON shop = shops.id GROUP BY day, city'
 SALES='SELECT shop, sum(amount) AS n FROM sales GROUP BY shop, window(at, "1 hour")'
+WAREHOUSE=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 describe() {
   cat >pipeline.yaml <<END
 version: 1
@@ -33,31 +34,17 @@ queries:
     emit: update
     to: hours
     sql: '$SALES'
-sinks: [{kind: lake, name: lake, from: [totals], url: "file:$WORK/lake", format: iceberg, key: [city, day]}]
+sinks: [{kind: lake, name: lake, from: [totals], url: "file:$WORK/lake", format: iceberg},
+  {kind: lake, name: tables, from: [hours, totals], url: "file:$WORK/tables", format: iceberg},
+  {kind: warehouse, name: beside, from: tables, topic: hours, url: "$WAREHOUSE", password: "env:SHOP_PASSWORD"},
+  {kind: lake, name: files, from: [hours], url: "file:$WORK/files"},
+  {kind: warehouse, name: behind, from: files, table: history, url: "$WAREHOUSE", password: "env:SHOP_PASSWORD"}]
 watch: {lost_max: 0}
 END
 }
 
-# One JVM runs all jobs, since its start takes most of the time.
-mkfifo requests statuses
-cat >jobs.py <<'END'
-import runpy, sys, traceback
-while True:
-    sys.argv, status = open("requests").read().split(), 0
-    try:
-        runpy.run_path(sys.argv[0], run_name="__main__")
-    except (SystemExit, Exception):
-        status = 1
-        traceback.print_exc(file=open("job.log", "w", buffering=1))
-    with open("statuses", "w") as file:
-        print(status, file=file)
-END
-spark_submit submit && job ./submit --conf spark.log.level=ERROR jobs.py >spark.log 2>&1 && SPARK_JOB=$JOB
-run_query() {
-  spark-render --pipeline pipeline.yaml --step "$1" >job.py
-  echo "job.py --once --checkpoint file:$WORK/$1" >requests
-  [ "$(timeout 600 cat statuses)" = 0 ] || { tail -n 15 job.log | cut -c1-600 >&2 && return 1; }
-}
+spark_server_up
+run_query() { spark-render --pipeline pipeline.yaml --step "$1" >job.py && ./spark-client job.py --once --checkpoint "file:$WORK/$1"; }
 # results TOPIC: prints the last value of each key that is not deleted.
 results() { kcat -b "$KAFKA" -Ceq -t "$1" -f '%k\t%s\n' | awk -F'\t' '{last[$1] = $2} END {for (key in last) if (last[key]) print last[key]}' | sort; }
 assert_totals() {
@@ -103,16 +90,24 @@ proved "after a new column and an edit, all results follow, and a lake deletes t
 # sell PARTITION SHOP AMOUNT MINUTE
 sell() { echo "{\"shop\": \"$2\", \"amount\": $3, \"at\": $((1767225600 + $4 * 60))}" | kcat -b "$KAFKA" -P -t sales -p "$1"; }
 assert_hours() { [ "$(results hours | jq -r '"\(.shop) \(.n)"' | xargs)" = "$*" ] || fail "the results are $(results hours)"; }
+load() { expect 0 warehouse-load apply --pipeline pipeline.yaml --step "$@"; }
+assert_loaded() { load beside --until end && [ "$(pg 'SELECT shop, n FROM hours ORDER BY 1' | tr '|' ' ' | xargs)" = "$*" ] || fail "the warehouse differs"; }
 sell 0 a 10 0 && sell 0 a 20 1 && sell 0 gone 1 2 && sell 0 z 1 300 && expect 0 run_query hours
 sell 1 a 40 3 && expect 0 run_query hours && assert_hours a 30 gone 1 z 1
 [ "$(kcat -b "$KAFKA" -Ceq -t sales.reject | jq .amount)" = 40 ] || fail "the late row is not kept"
 expect 1 kafka-lag --step hours pipeline.yaml && assert_records 'map(select(.status == "fail") | [.check, .current]) == [["rows-lost", "1 rows"]]'
 proved "the row of a lagging partition is kept, and raises an alarm"
 
+for name in tables files; do expect 0 lake-sink --pipeline pipeline.yaml --step $name --in topics --until end; done
+assert_loaded a 30 gone 1 z 1 && load behind
+[ "$(pg 'SELECT pg_typeof(n), count(*) FROM history GROUP BY 1')" = 'bigint|3' ] || fail "the table behind the Parquet lake differs"
+[ "$(files_in tables)" = "hours totals" ] || fail "a lake with both kinds of topics has $(files_in tables)"
+proved "warehouse tables are created from a query's types, beside an Iceberg lake and behind a Parquet lake"
+
 SALES='SELECT shop, max(amount) AS n FROM sales WHERE amount > 1 GROUP BY shop, window(at, "1 hour")' && describe
 expect 0 kafka-topics plan pipeline.yaml && assert_records 'any(.target == "hours" and .check == "query-change" and .status == "warn")'
 expect 1 run_query hours && assert_stderr 'kafka-topics rebuild' && assert_hours a 30 gone 1 z 1
-expect 0 kafka-topics rebuild --step hours pipeline.yaml && expect 0 run_query hours && assert_hours a 40
+expect 0 kafka-topics rebuild --step hours pipeline.yaml && expect 0 run_query hours && assert_hours a 40 && assert_loaded a 40
 expect 0 kafka-lag --step hours pipeline.yaml
 expire_topic sales
 expect 2 kafka-topics rebuild --step hours pipeline.yaml && assert_stderr expired

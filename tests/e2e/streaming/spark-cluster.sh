@@ -1,5 +1,5 @@
 #!/bin/bash
-# Steps 8 and 9 of docs/streaming.md: a driver and its executors run as pods on two nodes, with the checkpoint in SeaweedFS
+# Step 8 of docs/streaming.md in spark-render's manifest: a driver and its executors run as pods on two nodes, with the checkpoint in SeaweedFS
 # and Kafka behind a login. The keyed results equal SQL after an executor and the driver are deleted, and with a third
 # executor. Commands: bareplane, kafka-topics, kafka-lag, spark-render.
 # Weight: all
@@ -15,7 +15,7 @@ cd "$WORK"
 shop() { kubectl -n shop "$@"; }
 stream_site_up
 seaweedfs_up "$WORK" && expose 8333 "${S3#*//}"
-export LAKE=s3://lake/shop AWS_ENDPOINT_URL=http://$SITE_ADDRESS:8333 SPARK_IMAGE=images.test/spark:1 CHECKPOINT=s3a://lake/revenue SPARK_PYTHON=$SPARK
+export LAKE=s3://lake/shop AWS_ENDPOINT_URL=http://$SITE_ADDRESS:8333 SPARK_IMAGE=images.test/spark:1 SPARK_PYTHON=$SPARK
 require_kafka_login
 sql "set role app; create table methods as select id, 'method ' || id as name from generate_series(0, 4) id;
   create view payments as select id order_id, id % 6 as method, (extract(epoch from updated_at) * 1000 + id % 13 * 60000)::bigint paid_at from orders"
@@ -30,7 +30,7 @@ expect 0 bash -ec "$(guide_step streaming 1)"
 JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 expect 0 bash -ec "$(guide_step streaming 8)"
 assert_records 'any(.check == "query" and .status == "pass")'
 DOCUMENT=pipeline.yaml edit_document '.kafka = {brokers: [$brokers], login: {user: "spark", password: "env:SHOP_PASSWORD", ca_file: "broker.crt"}} |
-  .spark.offline = true | .workloads.revenue = {millicores: 200, memory: "512MiB"}' --arg brokers "$SITE_ADDRESS:9093"
+  .spark = {offline: true, checkpoints: "s3a://lake"} | .workloads.revenue = {millicores: 200, memory: "512MiB"}' --arg brokers "$SITE_ADDRESS:9093"
 # Maven's cache has the jars, and this network has nothing else.
 mvn() { command mvn --offline "$@"; }
 expect 0 eval "$(guide_step streaming 9 | tail -2)"
@@ -38,7 +38,9 @@ spark_image jars image.tar "$SPARK_IMAGE"
 for name in w1 w2; do hosts exec $name ctr -n k8s.io images import - <image.tar >/dev/null; done
 rm -r jars image.tar
 kubectl create namespace shop && kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted
-expect 0 eval "$(guide_step streaming 9 | head -n -2)"
+deploy() { spark-render --pipeline pipeline.yaml --step revenue --file kubernetes --image "$SPARK_IMAGE" --executors "$1" | shop apply -f -; }
+shop create secret generic shop-revenue --from-env-file shop.env
+expect 0 deploy 2
 shop patch secret shop-revenue --patch "$(jq -Rs '{stringData: {"broker.crt": .}}' broker.crt)"
 
 executors() { shop get pods -l spark-role=executor -o json | jq '[.items[] | select(.status.phase == "Running" and .metadata.deletionTimestamp == null)]'; }
@@ -63,7 +65,7 @@ proved "a deleted executor is replaced"
 add_two_hours && shop delete pod --now -l app.kubernetes.io/name=shop-revenue
 eventually 240 equals_sql
 proved "a new driver continues from the checkpoint"
-expect 0 eval "$(guide_step streaming 9 | sed -n 's/--executors 2/--executors 3/p')"
+expect 0 deploy 3
 eventually 180 has_executors 3
 add_two_hours
 eventually 240 equals_sql

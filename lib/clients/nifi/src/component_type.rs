@@ -51,6 +51,8 @@ pub const QUERY_DATABASE_TABLE_RECORD: ComponentType = standard_processor(
         ("Record Writer", "qdbtr-record-writer"),
         ("Max Rows Per FlowFile", "qdbt-max-rows"),
         ("Use Avro Logical Types", "dbf-user-logical-types"),
+        ("Default Decimal Precision", "dbf-default-precision"),
+        ("Default Decimal Scale", "dbf-default-scale"),
     ],
 );
 

@@ -421,6 +421,9 @@ impl Bucket {
         let range = format!("bytes={}-{last_byte}", s3_request.range_start);
         let extra_headers: &[(&str, &str)] = match s3_request {
             S3Request { if_absent: true, .. } => &[("if-none-match", "*")],
+            S3Request { method: "PUT", name: Some(name), .. } if name.rsplit('.').next() == Some("html") => {
+                &[("content-type", "text/html; charset=utf-8")]
+            }
             S3Request { range_start: 1.., .. } | S3Request { range_end: Some(_), .. } => &[("range", &range)],
             _ => &[],
         };

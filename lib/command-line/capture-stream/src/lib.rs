@@ -10,7 +10,7 @@
 //!
 //! [`Selection`] compares the table names of the document with the database, and [`ColumnTrace`] the column names.
 //! [`follow`] keeps a sink's [`Copies`] up to date, and [`Stream::findings`] judges the state. A [`Comparison`]
-//! proves a copy, with the hashes of a [`Digester`].
+//! proves a copy, with the hashes of a [`Digester`]. A [`ResultFollower`] drives the same [`Copies`] from the results of queries.
 
 mod cleaning;
 mod column_trace;
@@ -19,6 +19,7 @@ mod digest;
 mod follower;
 mod health;
 mod marks;
+mod results;
 mod selection;
 mod similar;
 mod state;
@@ -30,6 +31,7 @@ pub use comparison::{Comparison, Pass, Suspects, Verdict, VerifierState};
 pub use digest::Digester;
 pub use follower::{Change, Copies, CopyState, FollowOptions, Rejected, follow};
 pub use marks::{Marks, Position};
+pub use results::ResultFollower;
 pub use selection::{Decision, Selection};
 pub use state::{
     CopyStatus, Entry, Heartbeat, HiddenTable, PartialSnapshot, Problem, SinkState, SourceState, State,

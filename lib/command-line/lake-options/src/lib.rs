@@ -193,10 +193,18 @@ impl Access<'_> {
     /// Fails if the lake cannot be read.
     pub fn open_parquet(&self, url: &str, allow_damaged: bool) -> cli::Result<Lake> {
         let context = format!("opening the lake {url}");
+        let store = self.store(url, &context)?;
+        if allow_damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(context)
+    }
+
+    /// Opens a directory, or a prefix in a bucket.
+    ///
+    /// # Errors
+    /// Fails if the URL or the options for S3 are invalid.
+    pub fn store(&self, url: &str, context: &str) -> cli::Result<Store> {
         let options =
             url.starts_with("s3://").then(|| s3_options(self.aws, None, self.spool_dir.clone(), self.stop));
-        let store = Store::from_url(url, options.transpose()?).context(&context)?;
-        if allow_damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(context)
+        Store::from_url(url, options.transpose()?).context(context)
     }
 
     fn open_catalog(&self, location: &Location) -> cli::Result<Catalog> {

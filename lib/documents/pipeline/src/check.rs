@@ -6,6 +6,7 @@ use std::fmt::Display;
 use yaml::{Node, Problem, Problems};
 
 use crate::model::{LoadMode, Mode, Pipeline, Sink, SourceEngine, TableFormat, ValueFormat, Warehouse};
+use crate::step::Step;
 use crate::validators::{canonical_scheme, why_no_log};
 
 /// Validates a decoded pipeline. The YAML tree provides the line and column of each problem.
@@ -35,7 +36,8 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_queries_and_transforms();
     }
     if problems.is_empty() {
-        pipeline.missing_columns().into_iter().for_each(|(path, reason)| validator.report(path, reason));
+        let problems = [pipeline.missing_columns(), pipeline.warehouse_problems(), pipeline.page_problems()];
+        problems.into_iter().flatten().for_each(|(path, reason)| validator.report(path, reason));
     }
 }
 
@@ -46,29 +48,12 @@ impl Validator<'_> {
         self.problems.push(Problem { line, column, path, message: message.to_string(), hint: None });
     }
 
-    /// Returns the document path and the name of every step.
-    fn steps(&self) -> impl Iterator<Item = (String, &str)> {
-        let pipeline = self.pipeline;
-        let sources = pipeline.sources.iter().enumerate();
-        let sinks = pipeline.sinks.iter().enumerate();
-        sources
-            .map(|(n, step)| (format!("sources[{n}]"), step.name.as_str()))
-            .chain(
-                pipeline
-                    .captures
-                    .iter()
-                    .enumerate()
-                    .map(|(n, step)| (format!("captures[{n}]"), step.name.as_str())),
-            )
-            .chain(pipeline.topic_steps().into_iter().map(|step| (step.path, step.name.as_str())))
-            .chain(sinks.map(|(n, step)| (format!("sinks[{n}]"), step.name())))
-    }
-
     /// Checks that step names are unique, so that `--step NAME` selects one step.
     fn check_unique_names(&self) {
         let mut paths_by_name: HashMap<&str, String> = HashMap::new();
-        for (path, name) in self.steps().filter(|(_, name)| !name.is_empty()) {
-            match paths_by_name.get(name) {
+        for Step { path, name, .. } in self.pipeline.steps().into_iter().filter(|step| !step.name.is_empty())
+        {
+            match paths_by_name.get(name.as_str()) {
                 Some(first) => self.report(format!("{path}.name"), format!("{first} is also named {name}")),
                 None => drop(paths_by_name.insert(name, path)),
             }
@@ -125,7 +110,7 @@ impl Validator<'_> {
                     format!("{} has no `{topic}`; it has: {available_topics}", warehouse.from),
                 );
             }
-            None if topics.len() > 1 => {
+            None if topics.len() > 1 && !warehouse.table.is_empty() => {
                 self.report(
                     format!("sinks[{n}].topic"),
                     format!("missing: {} has several: {available_topics}", warehouse.from),
@@ -201,10 +186,11 @@ impl Validator<'_> {
         for (n, sink) in sinks.iter().enumerate() {
             if let Some(name) = sink.capture() {
                 self.check_defined(format!("sinks[{n}].capture"), "capture", name, &names);
-            } else if matches!(sink, Sink::Warehouse(Warehouse { schema: Some(_), .. })) {
+            } else if matches!(sink, Sink::Warehouse(Warehouse { schema: Some(_), table, .. }) if !table.is_empty())
+            {
                 self.report(
                     format!("sinks[{n}].schema"),
-                    "only applies to a capture; write SCHEMA.NAME in `table`",
+                    "only applies without `table`; write SCHEMA.NAME there",
                 );
             }
         }
@@ -226,9 +212,12 @@ impl Validator<'_> {
     }
 
     fn check_workloads(&self) {
-        let steps = self.steps().map(|(_, name)| name).collect();
+        let steps = self.pipeline.steps().iter().map(|step| step.name.as_str()).collect();
         for (name, workload) in &self.pipeline.workloads {
             self.check_defined(format!("workloads.{name}"), "step", name, &steps);
+            if workload.executors.is_some() && steps.contains(&**name) && !self.pipeline.is_spark_step(name) {
+                self.report(format!("workloads.{name}.executors"), "only applies to a step that Spark runs");
+            }
             let (max, reason) = self.pipeline.max_replicas(name);
             if workload.replicas > Some(max) && steps.contains(&**name) {
                 self.report(format!("workloads.{name}.replicas"), format!("at most {max}: {reason}"));
@@ -286,15 +275,7 @@ impl Validator<'_> {
                 Sink::Lake(lake) if lake.namespace.is_some() && lake.catalog.is_none() => {
                     self.report(format!("sinks[{n}].namespace"), "a namespace needs a catalog");
                 }
-                Sink::Warehouse(Warehouse { from, .. }) => {
-                    let is_iceberg_source = |sink: &Sink| matches!(sink, Sink::Lake(lake) if lake.name == *from && lake.format == TableFormat::Iceberg);
-                    if self.pipeline.sinks.iter().any(is_iceberg_source) {
-                        let reason =
-                            format!("{from} is an Iceberg lake; a warehouse loads from format: parquet");
-                        self.report(format!("sinks[{n}].from"), reason);
-                    }
-                }
-                Sink::Lake(_) | Sink::Nosql(_) => {}
+                _ => {}
             }
         }
     }
@@ -304,7 +285,11 @@ impl Validator<'_> {
         for (n, sink) in self.pipeline.sinks.iter().enumerate() {
             let Sink::Warehouse(warehouse) = sink else { continue };
             let key_path = |key: &str| format!("sinks[{n}].{key}");
-            if warehouse.mode == LoadMode::Merge && warehouse.key.is_empty() && warehouse.capture.is_none() {
+            if warehouse.mode == LoadMode::Merge
+                && warehouse.key.is_empty()
+                && warehouse.capture.is_none()
+                && self.pipeline.warehouse_topics(warehouse).is_empty()
+            {
                 self.report(key_path("key"), "missing: merging needs key columns");
             }
             if canonical_scheme(&warehouse.url) == "postgres" {

@@ -15,7 +15,7 @@ use crate::model::{
     SourceEngine, StateStore, TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
-use crate::{capture, clean, cron, defaults, query, transform, validators, workload};
+use crate::{capture, clean, cron, defaults, page, query, transform, validators, workload};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -59,6 +59,7 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
         sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(decode_sink(f)))),
         schedule: keys.optional("schedule", decode_schedule),
         watch: keys.optional_or("watch", Watch::default(), decode_watch),
+        page: keys.optional("page", page::decode),
         pods: keys.optional("pods", workload::decode_pods).unwrap_or_default(),
         nifi: keys.optional("nifi", workload::decode_nifi).unwrap_or_default(),
         spark: keys.optional("spark", query::decode_spark).unwrap_or_default(),
@@ -509,7 +510,7 @@ fn decode_warehouse(mut keys: MappingReader) -> Warehouse {
         url: keys.required("url", |f| validators::url(f, &WAREHOUSE_SCHEMES)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),
         role: keys.optional("role", validators::name),
-        table: required_unless(capture.is_some(), &mut keys, "table", validators::name),
+        table: keys.optional_or("table", String::new(), validators::name),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
         version_field: keys.optional_with_alias("version_field", "newer_by", validators::name),
         capture,

@@ -1,8 +1,10 @@
 //! What each topic holds, derived from the steps that write it.
 
 use crate::change_conflicts::unnests_changes;
-use crate::model::{Emit, Mode, Pipeline};
-use crate::query::{Query, QueryEmit};
+use crate::clean::Rule;
+use crate::model::{Emit, Mode, Pipeline, Source, SourceEngine, StateStore};
+use crate::query::{Query, QueryEmit, QueryInput};
+use crate::step::{Step, StepKind};
 
 /// The meaning of a topic's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,8 +43,7 @@ impl Pipeline {
             let kind = match source.mode {
                 Mode::Snapshot => TopicKind::Snapshots,
                 Mode::Cdc if !unnests_changes(&source.clean) => TopicKind::Changes,
-                // A cursor of one column is taken for an ID, which no edit changes.
-                Mode::Incremental if source.cursor.len() == 1 => TopicKind::Events,
+                Mode::Incremental if self.has_id_cursor(source) => TopicKind::Events,
                 Mode::Cdc | Mode::Incremental => TopicKind::EditedRows,
             };
             add(kind, &*source.name, format!("sources[{n}].mode"));
@@ -99,11 +100,75 @@ impl Pipeline {
             && self.topic_origin(topic).is_some_and(|origin| self.capture(origin.step).is_some())
     }
 
+    /// Whether a cursor is one column that no edit changes: the topic's key, if that has one.
+    fn has_id_cursor(&self, source: &Source) -> bool {
+        let key = self.topics.get(&source.to).map(|topic| &topic.key);
+        source.cursor.len() == 1 && key.is_none_or(|key| key.is_empty() || *key == source.cursor)
+    }
+
+    /// Returns the source whose table an input is: a topic of its own, read without `columns` and `time`.
+    pub fn table_source(&self, input: &QueryInput) -> Option<&Source> {
+        self.only_source(&input.topic).filter(|_| input.columns.is_empty() && input.time.is_none())
+    }
+
+    /// Returns the source of a topic that has no other writer.
+    pub fn only_source(&self, topic: &str) -> Option<&Source> {
+        match self.writers_of(topic)[..] {
+            [Step { kind: StepKind::Source(source), .. }] => Some(source),
+            _ => None,
+        }
+    }
+
+    /// Whether a query takes the columns of a topic from its messages.
+    pub fn needs_column_headers(&self, topic: &str) -> bool {
+        self.queries
+            .iter()
+            .flat_map(|query| query.from.values())
+            .any(|input| input.topic == topic && input.columns.is_empty())
+    }
+
+    /// Returns why the messages of an input do not tell its columns, or which rows its table has.
+    pub(crate) fn why_columns_are_unknown(&self, input: &QueryInput) -> Option<&'static str> {
+        let is_of_query =
+            matches!(self.writers_of(&input.topic)[..], [Step { kind: StepKind::Query(_), .. }]);
+        if is_of_query
+            || self.is_captured(&input.topic)
+            || self.topic_kind(&input.topic) == TopicKind::Results
+        {
+            return None;
+        }
+        let Some(source) = self.only_source(&input.topic) else {
+            return Some("only a source, a table that a capture names, and a query bring their columns");
+        };
+        let (is_nifi, topic) = (source.engine == SourceEngine::Nifi, self.topics.get(&input.topic)?);
+        let is_table = input.time.is_none();
+        match self.topic_kind(&input.topic) {
+            _ if source.mode == Mode::Cdc => Some("to follow a table's changes, read it from a capture"),
+            _ if !is_nifi && source.state != StateStore::Kafka => {
+                Some("the source brings its columns with state: kafka")
+            }
+            _ if source.clean.iter().any(|rule| matches!(rule, Rule::Jq(_))) => {
+                Some("the columns after a rule `jq` are not known")
+            }
+            TopicKind::Snapshots if is_table && !is_nifi => {
+                Some("to read snapshots as a table, use a capture with mode: snapshot")
+            }
+            TopicKind::Snapshots if is_table && (topic.partitions > 1 || !topic.key.is_empty()) => {
+                Some("NiFi publishes a snapshot at once only to a topic with one partition and no key")
+            }
+            TopicKind::EditedRows if is_table && topic.key.is_empty() => {
+                Some("an edited row replaces the earlier one only in a topic with a `key`")
+            }
+            _ => None,
+        }
+    }
+
     /// Whether a query reads rows that change or vanish, and so runs on whole tables instead of streams.
     pub fn reads_tables(&self, query: &Query) -> bool {
         query.from.values().any(|input| match self.topic_kind(&input.topic) {
             TopicKind::Changes => !input.reads_change_records(),
-            kind => kind == TopicKind::Results,
+            TopicKind::Revisions => input.columns.is_empty() && input.time.is_none(),
+            kind => kind == TopicKind::Results || self.table_source(input).is_some(),
         })
     }
 }
@@ -139,6 +204,32 @@ mod tests {
     }
 
     #[test]
+    fn a_query_reads_a_source_as_a_table_or_is_told_how() {
+        let outcome = |source: &str, topic: &str| {
+            let text = format!(
+                "version: 1\nname: p\nkafka: {{}}\ndatabases: {{d: {{url: 'postgres://u@h/d'}}}}\ntopics: {{t: {{{topic}}}, out: {{key: [id]}}}}\n\
+                 {SOURCE}, {source}}}]\nqueries: [{{name: r, from: {{t: {{}}}}, to: out, sql: 'SELECT id, sum(n) n FROM t GROUP BY id'}}]"
+            );
+            match crate::parse(&text) {
+                Ok(pipeline) => pipeline.warnings().into_iter().map(|warning| warning.message).collect(),
+                Err(problems) => problems[0].message.clone(),
+            }
+        };
+        assert_eq!(outcome("engine: nifi", ""), "");
+        assert_eq!(outcome("state: kafka, mode: incremental, cursor: [id]", "key: [id]"), "");
+        for (source, topic, advice) in [
+            ("engine: nifi", "partitions: 2", "one partition"),
+            ("engine: nifi, mode: incremental, cursor: [at]", "key: [id]", "misses deleted rows"),
+            ("state: kafka, mode: incremental, cursor: [at, id]", "", "`key`"),
+            ("state: kafka", "", "capture"),
+            ("state: kafka, mode: cdc", "", "capture"),
+            ("mode: incremental, cursor: [id]", "", "state: kafka"),
+        ] {
+            assert!(outcome(source, topic).contains(advice), "{source}");
+        }
+    }
+
+    #[test]
     fn each_pair_of_writer_and_reader_is_right_or_named() {
         let readers = [
             format!("windows: [{{name: r, from: [t], to: out, {WINDOW}}}]"),
@@ -161,7 +252,7 @@ mod tests {
             (format!("windows: [{{name: w, from: [a], to: t, emit: update, {WINDOW}}}]"), "!!!.... !!!...."),
             (format!("queries: [{{name: w, from: {{a: {COLUMNS}}}, to: t, sql: 'SELECT id FROM a'}}]"), "!!..... !!....."),
             (format!("queries: [{{name: w, from: {{a: {COLUMNS}}}, to: t, emit: update, sql: 'SELECT id FROM a'}}]"), "!!!.... !!!...."),
-            ("captures: [{name: c, from: d, tables: [a]}]\nqueries: [{name: w, from: {a: {}}, to: t, sql: 'SELECT id FROM a'}]".to_owned(), "!!..!!. !!..!!."),
+            ("captures: [{name: c, from: d, tables: [a]}]\nqueries: [{name: w, from: {a: {}}, to: t, sql: 'SELECT id FROM a'}]".to_owned(), "!!...!. !!..!!."),
         ];
         for (writer, expected) in writers {
             let mark = |parts: &[&str]| if messages(parts).is_empty() { '.' } else { '!' };

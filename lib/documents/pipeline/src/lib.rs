@@ -20,10 +20,12 @@ mod field_path;
 mod graph;
 mod implicit_topics;
 mod model;
+mod page;
 mod query;
 #[cfg(feature = "schema")]
 mod schema;
 mod secret_files;
+mod step;
 mod switches;
 mod time_warnings;
 mod topic_step;
@@ -43,10 +45,12 @@ pub use model::{
     SourceEngine, StateStore, TableFormat, TimeUnit, Topic, UnknownSink, ValueFormat, Warehouse, Watch,
     Windows,
 };
+pub use page::{Chart, ChartStyle, Page};
 pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use secret_files::map_url_files;
+pub use step::{StateLocation, Step, StepKind};
 pub use switches::empty_protections;
 pub use topic_step::TopicStep;
 pub use transform::Transform;
@@ -237,7 +241,7 @@ mod tests {
         assert!(lake_problem("key: [id]}").ends_with("key: only applies to Iceberg (format: iceberg)"));
         assert!(lake_problem("format: iceberg, namespace: shop}").ends_with("needs a catalog"));
         let warehouse = "- {kind: warehouse, name: wh, from: l2, table: t, url: \"postgres://u@h/d\"}";
-        assert!(lake_problem(&format!("format: iceberg}}\n  {warehouse}")).contains("is an Iceberg lake"));
+        assert!(lake_problem(&format!("format: iceberg}}\n  {warehouse}")).contains("no query writes P"));
         assert!(
             single_problem("topics:\n", "topics:\n  A: {format: avro}\n").ends_with("needs kafka.registry")
         );

@@ -14,6 +14,7 @@ use crate::capture::Capture;
 use crate::clean::Rule;
 use crate::defaults;
 use crate::expressions::{Aggregate, SecretRef};
+use crate::page::Page;
 use crate::query::{Query, Spark};
 use crate::transform::Transform;
 use crate::workload::{Nifi, Pods, Workload};
@@ -60,6 +61,9 @@ pub struct Pipeline {
     /// The alert thresholds for consumer lag and freshness.
     #[serde(default)]
     pub watch: Watch,
+    /// The page with the pipeline's health and charts; absent for none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub page: Option<Page>,
     /// The server for the sources with `engine: nifi`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub nifi: Nifi,

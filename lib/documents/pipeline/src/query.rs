@@ -11,8 +11,7 @@ use yaml::Field;
 
 use crate::decode::{decode_named_entries, decode_time_unit};
 use crate::engines::Unsupported;
-use crate::graph::TopicKind;
-use crate::model::{Engine, Lake, Pipeline, Sink, TableFormat, TimeUnit};
+use crate::model::{Lake, Pipeline, TableFormat, TimeUnit};
 use crate::validators;
 
 /// A step that runs a SQL query over topics, in Spark Structured Streaming.
@@ -44,8 +43,8 @@ pub struct QueryInput {
     /// The topic; absent if it has the table's name.
     #[serde(default)]
     pub topic: String,
-    /// The columns and their Spark types, such as `id bigint, amount decimal(12,2)`; empty for those that a table's messages name.
-    #[serde(default)]
+    /// The columns and their Spark types, such as `id bigint, amount decimal(12,2)`; empty for those that the messages name.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub columns: String,
     /// The event time; null if the query needs none.
     pub time: Option<QueryTime>,
@@ -103,6 +102,9 @@ pub struct Spark {
     /// Whether a job serves Spark's web interface, which has no login.
     #[serde(default, skip_serializing_if = "crate::model::is_default")]
     pub ui: bool,
+    /// The directory of the checkpoints, such as `s3a://lake/checkpoints`; absent for the state of each step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoints: Option<String>,
     /// Whether Airflow keeps each job running, instead of starting it in each run.
     #[serde(default, skip_serializing_if = "crate::model::is_default")]
     pub continuous: bool,
@@ -162,6 +164,11 @@ impl Spark {
         format!("apache/spark:{}-python3", self.version())
     }
 
+    /// Returns the checkpoint of a step, if the document names their directory.
+    pub fn checkpoint_of(&self, step: &str) -> Option<String> {
+        self.checkpoints.as_ref().map(|url| format!("{}/{step}", url.trim_end_matches('/')))
+    }
+
     /// Validates a version.
     ///
     /// # Errors
@@ -183,6 +190,13 @@ pub(crate) fn decode_spark(field: &Field) -> Option<Spark> {
         }),
         offline: keys.optional_or("offline", false, Field::boolean),
         ui: keys.optional_or("ui", false, Field::boolean),
+        checkpoints: keys.optional("checkpoints", |f| {
+            let url = f.text()?;
+            if !url.contains(":/") || url.starts_with("s3:") {
+                f.report("expected a URL of Hadoop, such as s3a://lake/checkpoints");
+            }
+            Some(url)
+        }),
         continuous: keys.optional_or("continuous", false, Field::boolean),
     };
     keys.finish();
@@ -258,19 +272,12 @@ fn decode_lookup(field: &Field) -> Option<Lookup> {
 impl Pipeline {
     /// Whether Spark runs the step of this name.
     pub fn is_spark_step(&self, name: &str) -> bool {
-        self.topic_steps().iter().any(|step| step.name == name && step.engine == Engine::Spark)
+        self.step(name).is_some_and(|step| step.is_spark())
     }
 
     /// Returns the lake of a lookup, if it names one with Iceberg tables.
     pub fn lake_of(&self, lookup: &Lookup) -> Option<&Lake> {
-        self.sinks.iter().find_map(|sink| match sink {
-            Sink::Lake(lake)
-                if lookup.lake.as_ref() == Some(&lake.name) && lake.format == TableFormat::Iceberg =>
-            {
-                Some(lake)
-            }
-            _ => None,
-        })
+        self.lake(lookup.lake.as_ref()?).filter(|lake| lake.format == TableFormat::Iceberg)
     }
 
     /// Returns the keys on which a query's state and results depend. Their hash is stored, so the form must not change.
@@ -297,9 +304,7 @@ impl Pipeline {
 
     /// Returns why a query cannot replace its results in their topic, as a rebuild and a query over tables do.
     pub fn why_results_are_not_replaceable(&self, query: &Query) -> Option<String> {
-        let writers = self.topic_steps().iter().filter(|step| *step.to == query.to).count()
-            + self.sources.iter().filter(|source| source.to == query.to).count();
-        if writers > 1 {
+        if self.writers_of(&query.to).len() > 1 {
             return Some(format!("other steps also write {}", query.to));
         }
         let has_key = self.topics.get(&query.to).is_some_and(|topic| !topic.key.is_empty());
@@ -311,10 +316,10 @@ impl Pipeline {
         let mut problems = Vec::new();
         for (index, query) in self.queries.iter().enumerate() {
             for (name, input) in query.from.iter().filter(|(_, input)| input.columns.is_empty()) {
-                if !self.is_captured(&input.topic) && self.topic_kind(&input.topic) != TopicKind::Results {
-                    let reason = "missing: only a table that a capture names, and a query over one, bring their columns";
-                    problems.push((format!("queries[{index}].from.{name}.columns"), reason.to_owned()));
-                }
+                let reason = self.why_columns_are_unknown(input);
+                problems.extend(reason.map(|reason| {
+                    (format!("queries[{index}].from.{name}.columns"), format!("missing: {reason}"))
+                }));
             }
         }
         problems

@@ -1,6 +1,7 @@
 //! What windows, queries and transforms have in common: they read topics, and write one.
 
 use crate::model::{Engine, Join, Mode, Pipeline, Windows};
+use crate::step::StepKind;
 
 /// A window, a query or a transform.
 #[derive(Clone, Debug)]
@@ -39,28 +40,19 @@ impl Join {
 impl Pipeline {
     /// Returns all steps between topics.
     pub fn topic_steps(&self) -> Vec<TopicStep<'_>> {
-        let mut steps = Vec::new();
-        let mut add = |path, name, from, to, engine, windows| {
-            steps.push(TopicStep { path, name, from, to, engine, windows });
-        };
-        for (n, step) in self.transforms.iter().enumerate() {
-            add(format!("transforms[{n}]"), &step.name, vec![&step.from], &step.to, Engine::Native, None);
-        }
-        for (n, step) in self.windows.iter().enumerate() {
-            add(
-                format!("windows[{n}]"),
-                &step.name,
-                step.inputs().collect(),
-                &step.to,
-                step.engine,
-                Some(step),
-            );
-        }
-        for (n, step) in self.queries.iter().enumerate() {
-            let from = step.from.values().map(|input| &input.topic).collect();
-            add(format!("queries[{n}]"), &step.name, from, &step.to, Engine::Spark, None);
-        }
-        steps
+        let between_topics =
+            self.steps().into_iter().filter(|step| !matches!(step.kind, StepKind::Source(_)));
+        let steps = between_topics.filter_map(|step| {
+            Some(TopicStep {
+                to: step.output?,
+                engine: if step.is_spark() { Engine::Spark } else { Engine::Native },
+                windows: if let StepKind::Windows(windows) = step.kind { Some(windows) } else { None },
+                path: step.path,
+                name: step.name,
+                from: step.inputs,
+            })
+        });
+        steps.collect()
     }
 
     /// Whether all rows of a topic come from sources with `mode: snapshot`, and so in the order of their key.

@@ -40,6 +40,7 @@ impl Pipeline {
             })
             .chain(self.time_warnings())
             .chain(self.repeated_row_warnings())
+            .chain(self.missed_delete_warnings())
             .chain(self.sinks.iter().filter_map(|sink| self.lost_delete_warning(sink)))
             .collect()
     }
@@ -51,8 +52,9 @@ impl Pipeline {
         inputs.filter_map(|(query, input)| {
             let origin = self.topic_origin(&input.topic)?;
             let (repeated, hint) = match origin.kind {
+                _ if input.columns.is_empty() && input.time.is_none() => return None,
                 TopicKind::EditedRows => {
-                    ("a row again after each edit", "if its rows are edited, read the table from a capture")
+                    ("a row again after each edit", "if its rows are edited, leave out `columns` and `time`, or read the table from a capture")
                 }
                 TopicKind::Snapshots => ("all rows again in each run", "read the table from a capture"),
                 // With a time, another warning says so.
@@ -70,6 +72,25 @@ impl Pipeline {
         })
     }
 
+    /// Warns about the queries over a table that a cursor reads, and whose rows are edited.
+    fn missed_delete_warnings(&self) -> impl Iterator<Item = Warning> {
+        let inputs =
+            self.queries.iter().flat_map(|query| query.from.values().map(move |input| (query, input)));
+        inputs.filter(|(_, input)| self.table_source(input).is_some()).filter_map(|(query, input)| {
+            let origin =
+                self.topic_origin(&input.topic).filter(|origin| origin.kind == TopicKind::EditedRows)?;
+            Some(Warning {
+                path: origin.path,
+                message: format!(
+                    "the cursor of {} misses deleted rows, so {} keeps them",
+                    origin.step, query.name
+                ),
+                hint: "mark them in a column instead, or use a capture or NiFi's snapshots".to_owned(),
+                steps: vec![query.name.clone()],
+            })
+        })
+    }
+
     /// Warns about a sink that cannot replace and delete the results of a query over tables.
     fn lost_delete_warning(&self, sink: &Sink) -> Option<Warning> {
         let (topics, key) = match sink {
@@ -81,7 +102,8 @@ impl Pipeline {
             }
             Sink::Nosql(_) => return None,
         };
-        topics.iter().find_map(|topic| {
+        let copied = self.copied_results(sink);
+        topics.iter().filter(|topic| !copied.contains(topic)).find_map(|topic| {
             let origin = self.topic_origin(topic).filter(|origin| origin.kind == TopicKind::Results)?;
             let wanted = &self.topics.get(self.origin_of(topic))?.key;
             (key != wanted).then(|| Warning {
@@ -92,7 +114,7 @@ impl Pipeline {
                     sink.name()
                 ),
                 hint: format!(
-                    "store them in a lake with format: iceberg and key: [{}], or in a key-value store",
+                    "store them in a lake with format: iceberg, behind a transform with key: [{}]; or in a key-value store",
                     wanted.join(", ")
                 ),
                 steps: vec![sink.name().to_owned()],

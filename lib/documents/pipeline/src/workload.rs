@@ -24,9 +24,63 @@ pub struct Workload {
     /// The memory request and limit of a pod; null for the defaults.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub memory: Option<Size>,
+    /// The number of Spark's executors; absent for none in the pods of dag-render.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub executors: Option<u32>,
     /// The size of the volume for the step's state; null for the default.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub storage: Option<Size>,
+}
+
+/// A query keeps this number in its checkpoint, and writes files for each partition in each batch.
+const PARTITIONS_PER_EXECUTOR: u32 = 4;
+
+impl Workload {
+    /// Returns the heap of a Spark job without executors, if it exceeds Spark's default. The JVM and Python need the rest.
+    pub fn driver_heap_mib(&self) -> Option<u64> {
+        self.memory.map(|size| (size.bytes >> 20) * 2 / 3).filter(|mib| *mib > 1024)
+    }
+
+    /// Returns the settings of a driver that runs in a pod, and starts this many executors. They refer to the variables
+    /// of [`Self::driver_variables`]. `label` is the name of the executors, and `template` the file with their pod.
+    pub fn executor_settings(&self, count: u32, [image, label, template]: [&str; 3]) -> Vec<String> {
+        let settings = [
+            "spark.kubernetes.namespace=$(NAMESPACE)".to_owned(),
+            "spark.kubernetes.driver.pod.name=$(POD)".to_owned(),
+            format!("spark.kubernetes.container.image={image}"),
+            format!("spark.kubernetes.executor.label.app.kubernetes.io/name={label}"),
+            format!("spark.kubernetes.executor.podTemplateFile={template}"),
+            format!("spark.executor.instances={count}"),
+            // Otherwise the executors that are lost over months add up, and end the driver.
+            "spark.executor.failuresValidityInterval=10m".to_owned(),
+            // The name of a Service may still lead to an earlier driver.
+            "spark.driver.host=$(POD_IP)".to_owned(),
+            "spark.driver.bindAddress=0.0.0.0".to_owned(),
+            "spark.driver.port=7078".to_owned(),
+            "spark.driver.blockManager.port=7079".to_owned(),
+            "spark.jars.ivy=/tmp/ivy".to_owned(),
+            "spark.sql.session.timeZone=UTC".to_owned(),
+            format!("spark.sql.shuffle.partitions={}", count * PARTITIONS_PER_EXECUTOR),
+        ];
+        let cpu = self
+            .millicores
+            .map(|millicores| format!("spark.kubernetes.executor.request.cores={millicores}m"));
+        let heap = self.memory.map(|size| format!("spark.executor.memory={}m", size.bytes >> 20));
+        settings.into_iter().chain(cpu).chain(heap).collect()
+    }
+
+    /// Returns the variables that tell a driver about its own pod.
+    pub fn driver_variables() -> [Value; 3] {
+        [("POD", "metadata.name"), ("NAMESPACE", "metadata.namespace"), ("POD_IP", "status.podIP")]
+            .map(|(name, path)| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}))
+    }
+
+    /// Returns the affinity that puts the executors with this label on different nodes where it can.
+    pub fn executor_affinity(label: &str) -> Value {
+        let selector = json!({"matchLabels": {"app.kubernetes.io/name": label}});
+        let term = json!({"weight": 100, "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": selector}});
+        json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}})
+    }
 }
 
 /// The settings that all pods of a pipeline share.
@@ -98,6 +152,7 @@ pub(crate) fn decode_workload(field: &Field) -> Option<Workload> {
         replicas: keys.optional("replicas", |f| f.integer(0..=10_000)),
         millicores: keys.optional("millicores", |f| f.integer(1..=1_000_000)),
         memory: keys.optional("memory", Field::parse),
+        executors: keys.optional("executors", |f| f.integer(1..=10_000)),
         storage: keys.optional("storage", Field::parse),
     };
     keys.finish();
@@ -158,6 +213,9 @@ impl Pipeline {
             (Some(window), _) => &window.from[..],
             (_, Some(sink)) if sink.capture().is_some() => {
                 return (1, "one process copies all tables of a capture");
+            }
+            (_, Some(sink)) if !self.copied_results(sink).is_empty() => {
+                return (1, "one process replaces the table of a query");
             }
             (_, Some(Sink::Lake(lake))) if lake.key.is_empty() => &lake.from,
             (_, Some(sink)) if has_changes(sink) => {

@@ -38,14 +38,6 @@
 //! 0 the page is written; 1 there were no records, and the page is empty; 2 invalid arguments or
 //! records, or a chart does not fit its rows; 3 the file could not be written.
 
-// `part` groups the input records into `Part`s with typed columns, `page` renders each as a chart and a
-// table, and `cell_format` colours status words and formats times.
-mod cell_format;
-mod nested;
-mod page;
-mod part;
-mod summary;
-
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -74,9 +66,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let context = format!("reading {}", args.records);
-    let parts = part::read_parts(&args.records.read_rows(MAX_INPUT_BYTES)?)
+    let parts = page::Page::read(&args.records.read_rows(MAX_INPUT_BYTES)?)
         .map_err(|error| cli::Error::invalid(&context, error))?;
-    let page = page::render(&args.title, &parts).map_err(|error| cli::Error::invalid("drawing", error))?;
+    let page = parts.render(&args.title).map_err(|error| cli::Error::invalid("drawing", error))?;
     match &args.out {
         Some(path) => {
             let context = format!("writing {}", path.display());

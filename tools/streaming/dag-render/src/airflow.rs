@@ -32,11 +32,19 @@ pub(crate) fn render(
     ]);
     let mut code = code(pipeline, steps, site.is_some());
     if !jobs.is_empty() {
-        variables.extend([
-            ("DOCUMENT", json!(paths.document)),
-            ("JOBS", jobs.iter().map(|job| task(job, None)).collect()),
-        ]);
-        code += concat!("\n\n", include_str!("../templates/jobs.py"));
+        variables.extend(site.is_none().then(|| ("DOCUMENT", json!(paths.document))));
+        variables.push(("JOBS", jobs.iter().map(|job| task(job, site)).collect()));
+        let runner = if site.is_some() {
+            include_str!("../templates/job_pods.py")
+        } else {
+            include_str!("../templates/job_processes.py")
+        };
+        code += &["", runner, include_str!("../templates/jobs.py")].join("\n\n");
+    }
+    if let Some(account) = site.filter(|site| !site.driver_rights().is_empty()).map(Site::driver_account) {
+        cli::info(format!(
+            "to start executors, the service account {account} needs all rights on pods, configmaps, persistentvolumeclaims and services"
+        ));
     }
     let variables: String = variables
         .iter()

@@ -10,7 +10,7 @@ const METRICS_PORT: u16 = 9308;
 const PROGRESS_FILE: &str = "/tmp/step.prom";
 
 pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
-    let mut objects = vec![site.config_map()];
+    let mut objects = [vec![site.config_map()], site.driver_rights()].concat();
     for claim in steps.iter().flat_map(|step| site.claims(step)) {
         if !objects.contains(&claim) {
             objects.push(claim);

@@ -28,7 +28,7 @@
 //! 127 fail the task at once. NiFi and Spark tasks are retried after any failure. A task that runs longer than
 //! `timeout` is stopped.
 //!
-//! A lake with several writers, and `check.lag`, also run after a failure. `check.outcome` then fails the run. A lake that has
+//! A lake or warehouse with several writers, and `check.lag`, also run after a failure. `check.outcome` then fails the run. A lake that has
 //! both the lookups and the results of a query also runs before it, as `lookups.NAME`.
 //!
 //! # One at a time
@@ -54,14 +54,15 @@
 //!
 //! # Continuous Spark
 //! With `spark.continuous`, each Spark step is a DAG of its own, `PIPELINE.STEP`, in the same file. Once unpaused, it keeps
-//! the job running on a worker, whose spark-submit may name a cluster. The job starts again after a failure, and when the
-//! document or the DAG's file changes. `check.lag` watches its progress. This does not work with `--image`.
+//! the job running: in a pod with `--image`, or else on a worker, whose spark-submit may name a cluster. The job starts again
+//! after a failure, and when the DAG's file or the worker's document changes. `check.lag` watches its progress.
 //!
 //! # Maintenance
 //! `compact.NAME` compacts a lake once a day, and expires its files; those of Iceberg tables only with `retain`.
 //! It is skipped in later runs, by the Airflow variable
 //! `bareplane.PIPELINE.compact.NAME`. A lake with `retain` and `from` also gets `expire.NAME` in each run. Both follow the lake's
-//! check and its warehouses. With limits in `watch`, `check.lag` checks lag and freshness.
+//! check and its warehouses. With limits in `watch`, `check.lag` checks lag and freshness. With a `page`, `refresh.page`
+//! writes it after the sinks, also if they have failed; as a service, every five minutes.
 //!
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
@@ -78,8 +79,8 @@
 //! `file:` and the certificates; a message names its keys. Each step with a state has a volume, which is the same for the
 //! DAG and the manifest. `SQLite` files and `file:` lakes are on one more volume, so their pods share a node.
 //!
-//! A Spark step runs in one pod of `--spark-image`, which downloads the Kafka connector. For executors, use the manifest of
-//! spark-render(1).
+//! A Spark step runs in one pod of `--spark-image`, which downloads the Kafka connector. With `executors` in `workloads`, that
+//! pod is their driver. It needs `spark.checkpoints`, and the service account `PIPELINE-spark-driver`, which the manifest has.
 //!
 //! # Services
 //! Transforms, windows, queries, lakes and key-value stores follow their topics.
@@ -300,13 +301,6 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
     let mut steps = planner.build();
     let jobs =
         if args.target == Target::Airflow { planner.take_continuous_jobs(&mut steps) } else { Vec::new() };
-    if site.is_some() && !jobs.is_empty() {
-        return Err(Error::invalid(
-            "reading arguments",
-            "`spark.continuous` runs on Airflow's workers, not in its pods",
-        )
-        .hint("leave out --image; or --target kubernetes runs all steps continuously"));
-    }
     Ok(match (args.target, &site) {
         (Target::Airflow, _) => vec![(
             format!("{name}.py"),

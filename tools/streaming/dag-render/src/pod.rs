@@ -1,5 +1,7 @@
 //! Builds the pod of a task, and the objects that it mounts.
 
+mod spark;
+
 use std::path::Path;
 
 use cli::{Context, Error, Input};
@@ -69,30 +71,27 @@ impl Site {
         }
         let (namespace, spark_image) =
             (args.namespace.clone(), args.spark_image.clone().unwrap_or_else(|| pipeline.spark.image()));
-        Ok(Self {
+        let mut site = Self {
             pipeline: pipeline.clone(),
             namespace,
             image: image.to_owned(),
             spark_image,
             references,
             config,
-        })
+        };
+        site.add_executor_templates(&args.pipeline)?;
+        Ok(site)
     }
 
     /// Returns the name of a task's objects. It gets a hash if it is too long, or if another task could have it.
     pub(crate) fn object_name(&self, id: &str) -> String {
-        let Pipeline { name: pipeline, captures, sources, sinks, .. } = &self.pipeline;
-        let label = id.replacen('.', "-", 1);
-        let mut steps = (sources.iter().map(|step| &*step.name))
-            .chain(captures.iter().map(|step| &*step.name))
-            .chain(self.pipeline.topic_steps().into_iter().map(|step| &**step.name))
-            .chain(sinks.iter().map(pipeline::Sink::name));
+        let (pipeline, label) = (&self.pipeline.name, id.replacen('.', "-", 1));
         let name = format!("{pipeline}-{label}");
         let mut valid = name.to_lowercase().replace(['.', '_'], "-");
         if valid == name
             && name.len() <= MAX_NAME_BYTES
             && !name.ends_with('-')
-            && (label == id || !steps.any(|step| step == label))
+            && (label == id || self.pipeline.step(&label).is_none())
         {
             return name;
         }
@@ -128,6 +127,10 @@ impl Site {
         self.pipeline.workloads.get(step).cloned().unwrap_or_default()
     }
 
+    fn uses_data(&self, step: &Step) -> bool {
+        [&step.owner, &step.id].iter().any(|name| self.references.data_steps.contains(*name))
+    }
+
     pub(crate) fn claims(&self, step: &Step) -> Vec<Value> {
         let claim = |id: &str, size: Option<Size>| {
             let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": quantity(size, "10Gi")}}});
@@ -140,7 +143,7 @@ impl Site {
         let data_size =
             data_steps.iter().filter_map(|step| self.workload(step).storage).max_by_key(|size| size.bytes);
         let state = step.has_state.then(|| claim(&step.id, self.workload(&step.owner).storage));
-        state.into_iter().chain(data_steps.contains(&step.owner).then(|| claim(DATA_ID, data_size))).collect()
+        state.into_iter().chain(self.uses_data(step).then(|| claim(DATA_ID, data_size))).collect()
     }
 
     /// Returns the name, the mount path and the source of each volume.
@@ -161,9 +164,7 @@ impl Site {
             ),
             ("tmp", "/tmp", json!({"emptyDir": {}})),
         ];
-        volumes.extend(
-            self.references.data_steps.contains(&step.owner).then(|| ("data", DATA_DIR, claim(DATA_ID))),
-        );
+        volumes.extend(self.uses_data(step).then(|| ("data", DATA_DIR, claim(DATA_ID))));
         volumes
     }
 
@@ -209,24 +210,11 @@ impl Site {
         let (mut main, mut preparations) =
             (self.container(step, "step", command, memory), step.preparations.clone());
         if is_spark {
-            let WorkerPaths { document, state_dir, spark_dir } = PATHS;
+            let WorkerPaths { document, spark_dir, .. } = PATHS;
             preparations
                 .push(argv("spark-render --pipeline", [document, "--step", &step.owner, "--out", spark_dir]));
             main["image"] = json!(self.spark_image);
-            // Ivy keeps the connector below the home directory.
-            main["env"] = json!([
-                {"name": "SPARK_SUBMIT", "value": "/opt/spark/bin/spark-submit"},
-                {"name": "SPARK_SUBMIT_OPTS", "value": format!("-Duser.home={state_dir} -Dspark.sql.shuffle.partitions=4")},
-            ]);
-            // The JVM and Python need the rest. Spark's default is 1 GiB.
-            let heap_mib = self
-                .workload(&step.owner)
-                .memory
-                .map(|size| (size.bytes >> 20) * 2 / 3)
-                .filter(|mib| *mib > 1024);
-            if let Some((variables, mib)) = main["env"].as_array_mut().zip(heap_mib) {
-                variables.push(json!({"name": "SPARK_DRIVER_MEMORY", "value": format!("{mib}m")}));
-            }
+            main["env"] = self.spark_variables(&step.owner).into();
         }
         let volumes = self.volumes(step).into_iter().map(|(name, _, mut source)| {
             source["name"] = name.into();
@@ -247,13 +235,20 @@ impl Site {
             },
         });
         self.pipeline.pods.apply_to(&mut pod["spec"]);
+        if is_spark && self.workload(&step.owner).executors.is_some() {
+            pod["spec"]["automountServiceAccountToken"] = true.into();
+            pod["spec"]["serviceAccountName"] = self.driver_account().into();
+            // `workloads` sizes the executors.
+            pod["spec"]["containers"][0]["resources"] =
+                json!({"requests": {"cpu": "500m", "memory": memory[0]}, "limits": {"memory": memory[1]}});
+        }
         if !preparations.is_empty() {
             let containers = (1..)
                 .zip(&preparations)
                 .map(|(number, command)| self.container(step, &format!("prepare-{number}"), command, memory));
             pod["spec"]["initContainers"] = containers.collect();
         }
-        if self.references.data_steps.contains(&step.owner) {
+        if self.uses_data(step) {
             pod["metadata"]["labels"]["bareplane/data"] = json!(self.pipeline.name);
             let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"bareplane/data": self.pipeline.name}}});
             pod["spec"]["affinity"] =

@@ -7,6 +7,8 @@ use cli::Context;
 use pipeline::clean::Rule;
 use pipeline::{Pipeline, SecretRef, Sink, SourceEngine, ValueFormat};
 
+use crate::steps::PAGE_ID;
+
 pub(crate) const CONFIG_DIR: &str = "/etc/bareplane";
 pub(crate) const SECRETS_DIR: &str = "/run/secrets/bareplane";
 pub(crate) const DATA_DIR: &str = "/srv/bareplane";
@@ -42,6 +44,14 @@ impl References {
         let mut references = Self::default();
         references.sources(pipeline, directory);
         references.sinks(&mut pipeline.sinks);
+        // These read topics, and not the files of their lake.
+        for sink in pipeline
+            .sinks
+            .iter()
+            .filter(|sink| matches!(sink, Sink::Warehouse(_)) && !pipeline.copied_results(sink).is_empty())
+        {
+            references.data_steps.remove(sink.name());
+        }
         if let Some(kafka) = &mut pipeline.kafka {
             references.secret(&mut kafka.security);
             if let Some(login) = &mut kafka.login {
@@ -67,6 +77,12 @@ impl References {
             {
                 references.data_steps.insert(query.name.clone());
             }
+        }
+        if let Some(page) = &mut pipeline.page
+            && let Some(path) = page.url.strip_prefix("file:")
+        {
+            page.url = format!("file:{}", place(&mut references.data_files, DATA_DIR, path));
+            references.data_steps.insert(PAGE_ID.to_owned());
         }
         let nifi = &mut pipeline.nifi;
         references.secret(&mut nifi.password);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use pipeline::{
-    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, StateStore, TableFormat, TopicStep,
-    ValueFormat,
+    Capture, Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, StateStore, StepKind, TableFormat,
+    TopicStep, ValueFormat,
 };
 
 /// The paths that tasks use where they run.
@@ -22,6 +22,8 @@ pub(crate) struct WorkerPaths<'a> {
 /// extension.
 const MAX_ID_BYTES: usize = 200;
 
+pub(crate) const PAGE_ID: &str = "refresh.page";
+const PAGE_INTERVAL: Span = Span::from_millis(300_000);
 const MINUTE: Span = Span::from_millis(60_000);
 
 pub(crate) type Argv = Vec<String>;
@@ -118,6 +120,7 @@ impl Planner<'_> {
         steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
         steps.extend(self.pipeline.captures.iter().filter_map(|capture| self.verifier_step(capture)));
         steps.extend(self.lag_step(&steps));
+        steps.extend(self.page_step(&steps));
         for sink in &self.pipeline.sinks {
             if let Sink::Lake(lake) = sink {
                 self.add_maintenance(lake, &mut steps);
@@ -174,10 +177,9 @@ impl Planner<'_> {
 
     /// Returns the tasks that write these topics, or else the first task.
     fn writers(&self, topics: &[String]) -> Vec<String> {
-        let sources = self.sources().map(|source| (&source.to, &source.name));
-        let writers = sources.chain(self.pipeline.topic_steps().into_iter().map(|step| (step.to, step.name)));
-        let mut ids: BTreeSet<_> =
-            writers.filter(|(topic, _)| topics.contains(topic)).map(|(_, id)| id.clone()).collect();
+        let is_task = |step: &pipeline::Step| !matches!(step.kind, StepKind::Source(source) if !self.sources().any(|other| other == source));
+        let writers = topics.iter().flat_map(|topic| self.pipeline.writers_of(topic)).filter(is_task);
+        let mut ids: BTreeSet<_> = writers.map(|step| step.name.clone()).collect();
         // A topic without another writer may be that of a captured table.
         if ids.len() < topics.len() {
             ids.extend(self.pipeline.captures.iter().map(|capture| capture.name.clone()));
@@ -320,8 +322,12 @@ impl Planner<'_> {
         if self.has_pods {
             return submit(self.paths.spark_dir);
         }
-        let (job_dir, checkpoint) =
-            (self.state_file(name, "job"), format!("file:{}/{name}", self.paths.state_dir));
+        let checkpoint = self
+            .pipeline
+            .spark
+            .checkpoint_of(name)
+            .unwrap_or_else(|| format!("file:{}/{name}", self.paths.state_dir));
+        let job_dir = self.state_file(name, "job");
         let options =
             argv("--checkpoint", [&checkpoint, "--earlier", self.paths.spark_dir, "--out", &job_dir]);
         let render = [self.step_command("spark-render", name), options].concat();
@@ -386,7 +392,7 @@ impl Planner<'_> {
         Step {
             preparations: windows.map(|_| self.engine_check(name)).unwrap_or_default(),
             retries_any_failure: is_spark,
-            has_state: is_spark,
+            has_state: is_spark && self.pipeline.spark.checkpoints.is_none(),
             ..step
         }
     }
@@ -420,6 +426,7 @@ impl Planner<'_> {
                 ..new_step(&id, name, command, self.writers(std::slice::from_ref(topic)))
             }
         };
+        let result_topics: Vec<_> = self.pipeline.copied_results(sink).into_iter().cloned().collect();
         match sink {
             Sink::Lake(lake) => {
                 let command = [
@@ -438,6 +445,15 @@ impl Planner<'_> {
             }
             Sink::Nosql(nosql) => {
                 nosql.from.iter().map(|topic| key_value_step(topic, nosql.reject)).collect()
+            }
+            Sink::Warehouse(_) if !result_topics.is_empty() => {
+                let command =
+                    [self.step_command("warehouse-load apply", name), self.in_dag(argv("--until end", []))];
+                let upstream = self.writers(&result_topics);
+                vec![Step {
+                    outlasts_failures: upstream.len() > 1,
+                    ..new_step(name, name, command.concat(), upstream)
+                }]
             }
             Sink::Warehouse(warehouse) => {
                 let step = new_step(
@@ -477,6 +493,28 @@ impl Planner<'_> {
         })
     }
 
+    /// Returns the task that refreshes the page. It belongs to a lake, whose volume it may need.
+    fn page_step(&self, steps: &[Step]) -> Option<Step> {
+        let lakes: Vec<_> = self
+            .pipeline
+            .page
+            .as_ref()?
+            .charts
+            .iter()
+            .filter_map(|chart| self.pipeline.chart_lake(chart))
+            .collect();
+        let owner = lakes.iter().find(|lake| lake.url.starts_with("file:")).map_or("", |lake| &lake.name);
+        // The page shows what kafka-lag finds, so its status does not count.
+        let script = shell_pipe(&[
+            [self.command("kafka-lag"), argv("--for 0s", [])].concat(),
+            self.command("lake-query page"),
+        ]);
+        let is_stored = |step: &&Step| self.pipeline.sinks.iter().any(|sink| sink.name() == step.owner);
+        let upstream = steps.iter().filter(is_stored).map(|step| step.id.clone()).collect();
+        let step = new_step(PAGE_ID, owner, argv("sh -c", [&script]), upstream);
+        Some(Step { cadence: Cadence::Every(PAGE_INTERVAL), outlasts_failures: true, ..step })
+    }
+
     /// Adds a lake's check, expiry and compaction. In a DAG, no row expires before the warehouses have it.
     fn add_maintenance(&self, lake: &pipeline::Lake, steps: &mut Vec<Step>) {
         let name = &lake.name;
@@ -494,7 +532,9 @@ impl Planner<'_> {
         }
         let cadence = if self.is_continuous { Cadence::Daily } else { Cadence::Always };
         steps.push(Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) });
-        let readers = steps.iter().filter(|step| step.id != "check.lag" && step.upstream.contains(name));
+        let readers = steps
+            .iter()
+            .filter(|step| !["check.lag", PAGE_ID].contains(&&*step.id) && step.upstream.contains(name));
         let mut upstream = readers.map(|step| step.id.clone()).collect();
         if lake.retain.is_some() && lake.capture.is_none() && !self.is_continuous {
             steps.push(task("expire", "lake-sink --expire", upstream));

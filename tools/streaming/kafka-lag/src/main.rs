@@ -104,7 +104,7 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kafka::Connection;
 use kafka_options::BrokerArgs;
-use pipeline::{Engine, Pipeline, Sink};
+use pipeline::{Pipeline, Sink, StepKind};
 use process::StopSignal;
 
 use crate::captures::Captures;
@@ -200,18 +200,26 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Returns the query for the groups of a document's steps, or of one of them.
 fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQuery> {
-    let topic_steps = document.topic_steps();
-    let steps = topic_steps.iter().map(|step| {
-        let (group, is_native) = (format!("{}.{}", document.name, step.name), step.engine == Engine::Native);
-        (
-            &**step.name,
-            if is_native { group } else { format!("{group}.spark") },
-            is_native || step.windows.is_none(),
-        )
-    });
-    let sinks = document.sinks.iter().filter(|sink| !sink.topics().is_empty() || sink.capture().is_some());
-    let readers: Vec<_> =
-        steps.chain(sinks.map(|sink| (sink.name(), document.sink_group(sink), false))).collect();
+    let mut readers = Vec::new();
+    for step in document.steps() {
+        let (name, group) = (step.name.as_str(), format!("{}.{}", document.name, step.name));
+        match step.kind {
+            StepKind::Source(_) | StepKind::Capture(_) => {}
+            StepKind::Sink(sink) => {
+                let result_count = document.copied_results(sink).len();
+                readers.extend(
+                    (step.inputs.len() > result_count || sink.capture().is_some())
+                        .then_some((name, group, false)),
+                );
+                readers.extend((result_count > 0).then(|| (name, document.results_group(sink), false)));
+            }
+            // The Spark job of a window has no offsets before its first rows.
+            kind if step.is_spark() => {
+                readers.push((name, format!("{group}.spark"), matches!(kind, StepKind::Query(_))));
+            }
+            _ => readers.push((name, group, true)),
+        }
+    }
     let mut query = LagQuery { include_newest_age: true, ..LagQuery::default() };
     for (_, group, is_required) in readers.iter().filter(|reader| step.is_none_or(|name| name == reader.0)) {
         if *is_required || step.is_some() { &mut query.groups } else { &mut query.optional_groups }

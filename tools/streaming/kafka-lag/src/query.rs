@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Result, TopicPartition};
 use process::Retry;
-use streaming_records::{Lag, RecentRows};
+use streaming_records::Lag;
 
 use crate::dropped_rows::Outcomes;
 use crate::evaluate::{PartitionOffsets, Probe, compute_lag};
@@ -132,10 +132,7 @@ impl LagQuery {
             .collect();
         let mut outcomes = Outcomes::new();
         for (partition, committed) in &committed_offsets {
-            outcomes
-                .entry((group.to_owned(), partition.topic.clone()))
-                .or_default()
-                .add(RecentRows::from_metadata(&committed.metadata));
+            outcomes.entry((group.to_owned(), partition.topic.clone())).or_default().add(&committed.metadata);
         }
         Ok((
             measure(connection, cluster, group, &partitions, &committed_offsets, self.include_newest_age)?,

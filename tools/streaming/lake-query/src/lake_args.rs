@@ -47,8 +47,16 @@ impl LakeArgs {
 
     /// Opens the lake and lists its tables. Fails if it has none.
     pub(crate) fn open(&self, location: &Location, stop: &Arc<StopSignal>) -> cli::Result<Tables> {
+        Tables::open(
+            &Access { aws: &self.aws, catalog: &self.catalog, spool_dir: std::env::temp_dir(), stop },
+            location,
+        )
+    }
+}
+
+impl Tables {
+    pub(crate) fn open(access: &Access, location: &Location) -> cli::Result<Self> {
         let context = format!("opening the lake {location}");
-        let access = Access { aws: &self.aws, catalog: &self.catalog, spool_dir: std::env::temp_dir(), stop };
         let tables = match access.open(location, false)? {
             OpenLake::Parquet(lake) => {
                 let topics = lake.topics().context(&context)?;

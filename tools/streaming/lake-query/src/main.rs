@@ -51,6 +51,15 @@
 //! $ lake-query --lake file:lake --plot line --sql "SELECT date_trunc('hour', ts) AS hour, country, sum(amount) AS total FROM payments GROUP BY 1, 2 ORDER BY 1" >payments.svg
 //! ```
 //!
+//! # The page of a pipeline
+//! `lake-query page` writes the `page` of a pipeline document: the health that kafka-lag(1) has found, each chart, and the lag
+//! of each step. dag-render(1) runs it after each run, or every five minutes. A chart that fails is named on the page, and the
+//! status is 1. With `s3:`, the object has the type text/html; who may read it is up to the bucket.
+//!
+//! ```sh
+//! kafka-lag pipeline.yaml | lake-query page --pipeline pipeline.yaml
+//! ```
+//!
 //! # Tables
 //! The table has the name of the topic, with underscores for dots and hyphens. Names are not case-sensitive.
 //! Its columns are the fields of the rows, and the folders, such as `dt`. A condition on a folder column
@@ -109,7 +118,7 @@
 //! are used if possible; otherwise the query fails.
 //!
 //! # Exit status
-//! 0 rows found; 1 no rows found; 2 invalid query, argument or lake, or not enough memory; 3 interrupted,
+//! 0 rows found; 1 no rows found, or a chart of the page has failed; 2 invalid query, argument or lake, or not enough memory; 3 interrupted,
 //! time limit reached, or the lake or Athena is unavailable: try again.
 
 // `sql::Query` tokenizes and validates the SQL. `engine` runs it with DataFusion over the lake's committed
@@ -126,6 +135,7 @@ mod output;
 mod overflow;
 mod parameter;
 mod partial_aggregate;
+mod pipeline_page;
 mod print;
 mod row;
 mod sources;
@@ -169,6 +179,8 @@ enum Command {
     Ddl(catalog::TableSelection),
     /// Print the definition of a `QuickSight` data set
     Dataset(catalog::DataSetArgs),
+    /// Write the page of a pipeline, with its health and its charts
+    Page(pipeline_page::PageArgs),
 }
 
 #[derive(clap::Args)]
@@ -223,6 +235,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Some(Command::Tables(lake_args)) => catalog::list_tables(lake_args, &stop, out),
         Some(Command::Ddl(selection)) => catalog::print_ddl(selection, &stop, out),
         Some(Command::Dataset(data_set)) => catalog::print_data_sets(data_set, &stop, out),
+        Some(Command::Page(page)) => pipeline_page::write(page, &stop),
     }
 }
 

@@ -21,14 +21,31 @@ const MAX_BUFFERED_ROWS: usize = 500;
 /// The number of characters at which a table cell is truncated.
 const MAX_CELL_WIDTH: usize = 60;
 
+/// Returns the text before each value of a JSON row.
+pub(crate) fn json_prefixes(columns: &[Column]) -> Vec<String> {
+    let json_prefix = |(index, column): (usize, &Column)| {
+        let mut json_prefix = if index == 0 { "{" } else { "," }.to_owned();
+        write_json_string(&column.name, &mut json_prefix);
+        json_prefix + ":"
+    };
+    columns.iter().enumerate().map(json_prefix).collect()
+}
+
+pub(crate) fn push_json_row(row: &Row, prefixes: &[String], line: &mut String) {
+    for ((cell_kind, text), prefix) in row.cells().zip(prefixes) {
+        line.push_str(prefix);
+        match cell_kind {
+            CellKind::Null => line.push_str("null"),
+            CellKind::Raw => line.push_str(text),
+            CellKind::Text => write_json_string(text, line),
+        }
+    }
+    line.push_str(if prefixes.is_empty() { "{}\n" } else { "}\n" });
+}
+
 impl Printer {
     pub(crate) fn json(columns: &[Column]) -> Self {
-        let json_prefix = |(index, column): (usize, &Column)| {
-            let mut json_prefix = if index == 0 { "{" } else { "," }.to_owned();
-            write_json_string(&column.name, &mut json_prefix);
-            json_prefix + ":"
-        };
-        Self::Json { prefixes: columns.iter().enumerate().map(json_prefix).collect(), line: String::new() }
+        Self::Json { prefixes: json_prefixes(columns), line: String::new() }
     }
 
     pub(crate) fn csv(columns: &[Column], out: &mut Out) -> cli::Result<Self> {
@@ -49,15 +66,7 @@ impl Printer {
         match self {
             Self::Json { prefixes, line } => {
                 line.clear();
-                for ((cell_kind, text), prefix) in row.cells().zip(prefixes) {
-                    line.push_str(prefix);
-                    match cell_kind {
-                        CellKind::Null => line.push_str("null"),
-                        CellKind::Raw => line.push_str(text),
-                        CellKind::Text => write_json_string(text, line),
-                    }
-                }
-                line.push_str(if line.is_empty() { "{}\n" } else { "}\n" });
+                push_json_row(row, prefixes, line);
                 out.write(line.as_bytes())
             }
             Self::Csv { line } => {

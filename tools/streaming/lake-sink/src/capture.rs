@@ -45,12 +45,14 @@ pub(crate) fn run(
             stop: access.stop,
             metrics: &args.metrics,
         };
-        return capture_stream::follow(&stream, &options, || Tables::open(&job, access, &stream))
-            .map(|()| Answer::Yes);
+        return capture_stream::follow(&stream, &options, || {
+            Tables::open(&job, access, format!("capture.{}", stream.name))
+        })
+        .map(|()| Answer::Yes);
     }
     let state = stream.read_state()?;
     job.topics = state.source.positions.keys().cloned().collect();
-    let mut tables = Tables::open(&job, access, &stream)?;
+    let mut tables = Tables::open(&job, access, format!("capture.{}", stream.name))?;
     let document = args.pipeline.as_ref().map(ToString::to_string).unwrap_or_default();
     let mut findings = Vec::new();
     if args.check {
@@ -80,7 +82,7 @@ pub(crate) fn run(
     }
 }
 
-struct Tables<'a> {
+pub(crate) struct Tables<'a> {
     job: &'a Job,
     catalog: Catalog,
     /// The name under which a table has the capture's offset. Its `batch` holds the copy's state.
@@ -90,14 +92,14 @@ struct Tables<'a> {
 }
 
 impl<'a> Tables<'a> {
-    fn open(job: &'a Job, access: &Access, stream: &Stream) -> cli::Result<Self> {
+    pub(crate) fn open(job: &'a Job, access: &Access, input: String) -> cli::Result<Self> {
         let OpenLake::Iceberg(catalog) = access.open(&job.location, false)? else {
             return Err(Error::invalid(
                 format!("opening the lake {}", job.location),
                 "a capture needs Iceberg tables",
             ));
         };
-        Ok(Self { job, catalog, input: format!("capture.{}", stream.name), writers: BTreeMap::new() })
+        Ok(Self { job, catalog, input, writers: BTreeMap::new() })
     }
 
     /// Loads a table and its state. Fails if it has the rows of another writer.

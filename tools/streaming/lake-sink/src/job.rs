@@ -30,6 +30,8 @@ pub(crate) struct Job {
     pub(crate) schema: Option<Schema>,
     /// The document and the step, if that copies a capture.
     pub(crate) capture: Option<(Pipeline, Sink)>,
+    /// The document and the step, if that has the tables of queries.
+    pub(crate) results: Option<(Pipeline, Sink)>,
     pub(crate) accepts_gaps: bool,
     /// The topics to which each run of their source writes its whole table.
     pub(crate) snapshot_topics: Vec<String>,
@@ -153,8 +155,12 @@ impl Job {
             age: args.roll_age.unwrap_or(step.roll.age),
         };
         let kafka = pipeline.as_ref().and_then(|pipeline| pipeline.kafka.clone());
-        let sink =
-            step.capture.is_some().then(|| Sink::Lake(pipeline::Lake { roll: roll.clone(), ..step.clone() }));
+        let whole_sink = Sink::Lake(pipeline::Lake { roll: roll.clone(), ..step.clone() });
+        let sink = step.capture.is_some().then(|| whole_sink.clone());
+        let results = pipeline
+            .clone()
+            .filter(|pipeline| !pipeline.copied_results(&whole_sink).is_empty())
+            .zip(Some(whole_sink));
         let pipeline::Lake { partition: partition_dirs, retain, from: topics, key, accept_gaps, .. } = step;
         let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
         let is_line_input =
@@ -203,6 +209,7 @@ impl Job {
             topics,
             kafka,
             capture: pipeline.zip(sink),
+            results,
             accepts_gaps: accept_gaps || args.accept_gap,
             snapshot_topics,
             schema,

@@ -220,6 +220,8 @@ mod loader;
 mod maintain;
 mod missed_start;
 mod parquet;
+#[cfg(not(minimal_build))]
+mod results;
 mod row;
 #[cfg(not(minimal_build))]
 mod topic_identity;
@@ -370,6 +372,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     #[cfg(not(minimal_build))]
     if let Some(step) = job.capture.clone() {
         return capture::run(job, &step, &access, args, out);
+    }
+    #[cfg(not(minimal_build))]
+    if let Some(step) = job.results.clone().filter(|_| args.input == RowSource::Topics(Vec::new())) {
+        return results::run(job, &step, &access, args, out);
     }
     if args.check {
         return check::check_lake(&job, access.open(&job.location, true)?, args, out);

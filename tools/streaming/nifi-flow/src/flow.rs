@@ -70,7 +70,8 @@ pub(crate) fn render(
         cli::warn(format!("NiFi does not get {path}; its Java must trust the brokers' CA"));
     }
     let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
-    let services = add_shared_services(&mut flow, kafka.has_login());
+    let names_columns = sources.iter().any(|source| pipeline.needs_column_headers(&source.to));
+    let services = add_shared_services(&mut flow, kafka.has_login(), names_columns);
     let mut pools_by_database = BTreeMap::new();
     let mut errors = Vec::new();
     for (index, source) in (0..).zip(&sources) {
@@ -123,7 +124,7 @@ pub(crate) fn render(
     Err(errors)
 }
 
-fn add_shared_services(flow: &mut ProcessGroup, has_security: bool) -> Services {
+fn add_shared_services(flow: &mut ProcessGroup, has_security: bool, names_columns: bool) -> Services {
     let mut writer_properties = vec![
         ("Output Grouping", "output-oneline".to_owned()),
         ("Suppress Null Values", "never-suppress".to_owned()),
@@ -131,6 +132,9 @@ fn add_shared_services(flow: &mut ProcessGroup, has_security: bool) -> Services 
         ("Allow Scientific Notation", "false".to_owned()),
     ];
     writer_properties.extend(TIME_FORMATS.map(|(name, format)| (name, format.to_owned())));
+    if names_columns {
+        writer_properties.push(("Schema Write Strategy", "full-schema-attribute".to_owned()));
+    }
     let mut kafka_properties = vec![("bootstrap.servers", "#{kafka.brokers}".to_owned())];
     if has_security {
         let setting_names = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];

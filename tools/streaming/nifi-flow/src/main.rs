@@ -54,6 +54,9 @@
 //! Times are RFC 3339 with six decimal places, in NiFi's time zone. JSON columns become text, and arrays
 //! cannot be read. Schedules also use NiFi's time zone.
 //!
+//! If a query reads a source's topic without `columns`, each message has NiFi's schema in the header `avro.schema`. A snapshot
+//! is then one Kafka transaction, which must end within the producer's `transaction.timeout.ms`, by default a minute.
+//!
 //! # Databases
 //!
 //! Database URLs are those of db-extract(1), and become JDBC URLs with the same hosts, TLS mode and options. Files

@@ -105,7 +105,13 @@ pub(crate) fn add_processors(
         Err(reader_errors) => errors.extend(reader_errors),
     }
     match CleanCommand::for_source(pipeline, source, options) {
-        Some(command) => add_record_clean(&mut chain, source, &command),
+        Some(command) => {
+            add_record_clean(
+                &mut chain,
+                has_dedupe(source) && !is_table_snapshot(pipeline, source),
+                &command,
+            );
+        }
         None => add_cleaning_processors(&mut chain, source),
     }
     errors.extend(
@@ -119,15 +125,20 @@ pub(crate) fn add_processors(
     let target = |topic: String| publish::Target::new(pipeline, topic, &services.kafka, &txn_prefix);
     publish::add_publisher(
         &mut chain,
-        &target(source.to.clone()),
+        &target(source.to.clone()).with_column_headers(pipeline.needs_column_headers(&source.to)),
         key.first().filter(|_| source.mode != Mode::Cdc),
     );
     publish::add_reject_publisher(chain, &target(Pipeline::reject_topic(&source.to)));
     Ok(())
 }
 
-/// Whether all rows of a query must be in one `FlowFile`, because deduplication has to see them together.
-fn needs_single_flow_file(source: &Source) -> bool {
+/// Whether a query takes each snapshot for its table. That is one `FlowFile`, and so one transaction.
+fn is_table_snapshot(pipeline: &Pipeline, source: &Source) -> bool {
+    source.mode == Mode::Snapshot && pipeline.needs_column_headers(&source.to)
+}
+
+/// Deduplication has to see all rows in one `FlowFile`.
+fn has_dedupe(source: &Source) -> bool {
     source.clean.iter().any(|rule| matches!(rule, Rule::Dedupe(_)))
 }
 
@@ -169,10 +180,18 @@ fn table_reader(
         ("Fetch Size", ROWS_PER_FLOW_FILE.to_owned()),
         (
             "Max Rows Per FlowFile",
-            if needs_single_flow_file(source) { "0" } else { ROWS_PER_FLOW_FILE }.to_owned(),
+            if has_dedupe(source) || is_table_snapshot(pipeline, source) { "0" } else { ROWS_PER_FLOW_FILE }
+                .to_owned(),
         ),
         ("Use Avro Logical Types", "true".to_owned()),
     ];
+    if pipeline.needs_column_headers(&source.to) {
+        // For a number without declared digits, the schema would otherwise have none after the point.
+        properties.extend([
+            ("Default Decimal Precision", "38".to_owned()),
+            ("Default Decimal Scale", "18".to_owned()),
+        ]);
+    }
     if !source.columns.is_empty() {
         properties
             .push(("Columns to Return", quote_all(source.columns.iter().map(String::as_str).collect(), ",")));
@@ -344,7 +363,7 @@ fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, op
 
 /// Adds processors that run record-clean twice, for the clean rows and for the rejected ones, because NiFi
 /// captures only one output of a command.
-fn add_record_clean(chain: &mut ProcessorChain, source: &Source, command: &CleanCommand) {
+fn add_record_clean(chain: &mut ProcessorChain, should_split: bool, command: &CleanCommand) {
     let properties = || {
         vec![
             ("Command Path", "/bin/sh".to_owned()),
@@ -374,7 +393,7 @@ fn add_record_clean(chain: &mut ProcessorChain, source: &Source, command: &Clean
         ..new_processor(&component_type::ROUTE_TEXT, name, route_text_properties("Starts With"))
     };
     chain.push(non_empty_filter("Clean rows", "rows", (0, 0)), "rows", &[]);
-    if needs_single_flow_file(source) {
+    if should_split {
         let split_processor = new_processor(
             &component_type::SPLIT_TEXT,
             "Parts",

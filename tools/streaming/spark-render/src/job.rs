@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use crate::libraries::Library;
 
-/// The code that takes the place of the templates' import of it, so that a job is one file.
-/// They become one file, so each follows those that it imports.
-const QUERY_MODULES: [&str; 4] = [
+/// The modules of a query's job. They become one file, so each follows those that it imports.
+const QUERY_MODULES: [&str; 5] = [
+    include_str!("../templates/columns.py"),
     include_str!("../templates/rows.py"),
     include_str!("../templates/stores.py"),
     include_str!("../templates/tables.py"),
@@ -64,10 +64,11 @@ impl Job {
         for setting in ["ssl.ca.location", "ssl.certificate.location", "ssl.key.location"] {
             config["config"][setting].as_str().inspect(|path| job.need_file(path));
         }
+        document.step(step).iter().flat_map(|step| &step.secrets).for_each(|secret| job.need_secret(secret));
         Self { config, ..job }
     }
 
-    pub(crate) fn need_secret(&mut self, secret: &SecretRef) {
+    fn need_secret(&mut self, secret: &SecretRef) {
         match secret {
             SecretRef::Env(name) => _ = self.variables.insert(name.clone()),
             SecretRef::File(path) => self.need_file(path),
@@ -98,7 +99,7 @@ impl Job {
             (format!("The query {name}, for Spark Structured Streaming"), QUERY_MODULES.join("\n\n"))
         };
         let imports_module = |line: &str| {
-            ["common", "rows", "stores", "tables"]
+            ["common", "columns", "rows", "stores", "tables"]
                 .iter()
                 .any(|name| line.starts_with(&format!("from {name} import ")))
         };

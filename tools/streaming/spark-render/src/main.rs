@@ -78,16 +78,27 @@
 //! The checkpoint has a fingerprint of the query. After an edit, one that keeps state fails until `kafka-topics rebuild`.
 //! Comments, layout, `columns` and the length of a watermark are no part of it.
 //!
-//! # Queries over tables
-//! If an input is a table that a capture names in `tables` or `rules`, the results equal the same SQL on the database. Its
-//! `columns` may be left out. The checkpoint has the current rows of each input, and all rows of a topic of events. After
-//! each change the SQL runs on them as a batch, so it may be any SELECT, and an edit takes effect for all results.
+//! # Columns
+//! An input needs no `columns` if it is written by a query, by a source with `state: kafka` or `engine: nifi`, or by a capture
+//! that names the table in `tables` or `rules`. The job then takes them from the newest message. Each result has its own in
+//! the header `bareplane.columns`.
 //!
-//! A result that is new or different is written, with its types in the header `bareplane.columns`. One that is gone gets a
-//! tombstone. So the topic needs a `key` that identifies a result, and no other writer. Another query reads it as a table.
+//! # Queries over tables
+//! A captured table is read as a table. So is the topic of a source, or one with revised results, if the input has neither
+//! `columns` nor `time`. The results then equal the same SQL on the database. The checkpoint has the current rows of each
+//! input. After each change the SQL runs on them as a batch, so it may be any SELECT, and an edit takes effect for all results.
+//!
+//! - a capture brings inserts, updates and deletes
+//! - NiFi's `mode: snapshot` replaces all rows; a table that has become empty keeps its last ones
+//! - with a cursor, a row replaces the one with the topic's `key`; deleted rows stay, and a new column needs a new name
+//!   for the source, which reads all rows again
+//!
+//! A result that is new or different is written. One that is gone gets a tombstone. So the topic needs a `key` that identifies
+//! a result, and no other writer. If the columns change, all results are written again, with a new `bareplane.generation` in
+//! their headers; lakes and warehouses replace their table once they have all of these.
 //!
 //! A round takes time in proportion to all rows, not to the changes. The results stay as they are during a snapshot, and while
-//! a row does not fit `columns`. If messages of a table had expired before the first run, it needs `db-capture resnapshot`.
+//! a row does not fit `columns`. If messages of a table had expired before the first run, the job names the remedy.
 //!
 //! # Checking
 //! `--check-run FILE` computes the rows of a file with Spark, on this machine, and with stream-agg. It prints
@@ -114,7 +125,7 @@
 //!
 //! # Kubernetes
 //! You need no operator. The manifest has a Deployment, or with `--once` a Job, for the driver, which starts the
-//! executors on different nodes where it can. `workloads` sets their CPU request and heap, and `pods` applies to all.
+//! executors on different nodes where it can. `workloads` sets their number, CPU request and heap, and `pods` applies to all.
 //! The state of a query has four partitions for each executor of its first run, which limits how far it scales.
 //!
 //! A checkpoint in `file:` is on a volume with `ReadWriteMany`. For `s3a:`, put the `AWS_` variables into the Secret
@@ -130,6 +141,7 @@
 // manifest. `check` and `query_check` judge a `local_run`.
 
 mod check;
+mod columns;
 mod job;
 mod kubernetes;
 mod libraries;
@@ -185,15 +197,15 @@ struct Args {
     /// Version of Spark [default: spark.version of the document, or 4.2.0]
     #[arg(long, value_name = "VERSION", value_parser = pipeline::Spark::parse_version)]
     spark: Option<String>,
-    /// Where the job stores its checkpoint [default: below /var/lib/bareplane]
+    /// Where the job stores its checkpoint [default: below spark.checkpoints of the document, or /var/lib/bareplane]
     #[arg(long, value_name = "URL")]
     checkpoint: Option<String>,
     /// Container image on Kubernetes [default: apache/spark:VERSION-python3]
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
-    /// Number of executors on Kubernetes
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    executors: u32,
+    /// Number of executors on Kubernetes [default: that of `workloads`, or 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    executors: Option<u32>,
     /// Exit at the end of the topics
     #[arg(long)]
     once: bool,
@@ -355,15 +367,17 @@ fn copy_earlier_files(job: &Job, earlier: &Path, dir: &Path) -> cli::Result<()> 
 
 fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &mut Out) -> cli::Result {
     pipeline_options::warn_of_relative_paths(&args.pipeline, document.clone(), &job.python());
-    let (default_checkpoint, default_image) =
-        (format!("file:/var/lib/bareplane/{}", job.name), document.spark.image());
+    let checkpoint = args.checkpoint.clone().or(document.spark.checkpoint_of(&args.step));
+    let checkpoint = checkpoint.unwrap_or_else(|| format!("file:/var/lib/bareplane/{}", job.name));
+    let (default_image, workload) =
+        (document.spark.image(), document.workloads.get(&args.step).cloned().unwrap_or_default());
     if let Some((earlier, dir)) = args.earlier.as_ref().zip(args.out.as_ref())
         && earlier.join(format!("{}.sh", job.name)).exists()
     {
         return copy_earlier_files(&job, earlier, dir).map(|()| Answer::Yes);
     }
     let had_s3_library = job.libraries.contains(&Library::S3);
-    job.libraries.extend(args.checkpoint.as_ref().filter(|url| url.starts_with("s3a:")).map(|_| Library::S3));
+    job.libraries.extend(checkpoint.starts_with("s3a:").then_some(Library::S3));
     let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;
     if writes_submit && !document.spark.offline && !had_s3_library && job.libraries.contains(&Library::S3) {
         cli::info(
@@ -375,9 +389,9 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
     let packages = packages.map_err(|reason| Error::invalid(format!("reading {}", args.pipeline), reason))?;
     let options = SubmitOptions {
         packages: if document.spark.offline { &[] } else { &packages },
-        checkpoint: args.checkpoint.as_deref().unwrap_or(&default_checkpoint),
+        checkpoint: &checkpoint,
         image: args.image.as_deref().unwrap_or(&default_image),
-        executors: args.executors,
+        executors: args.executors.or(workload.executors).unwrap_or(2),
         should_run_once: args.once,
     };
     let pods = PodBuilder {
@@ -385,14 +399,14 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
         job: &job,
         options: &options,
         settings: &document.pods,
-        workload: document.workloads.get(&args.step).cloned().unwrap_or_default(),
+        workload,
     };
     if args.file == FileKind::Kubernetes {
         name_requirements(&pods);
     }
     let render_file = |kind: FileKind| match kind {
         FileKind::Job => ("py", "0755", job.python()),
-        FileKind::Submit => ("sh", "0755", render::submit_script(&job.name, &options)),
+        FileKind::Submit => ("sh", "0755", render::submit_script(&job.name, &options, &pods.workload)),
         FileKind::Kubernetes => ("yaml", "0644", kubernetes::manifest(&pods)),
         FileKind::Pom => ("xml", "0644", libraries::pom(&job.name, &packages)),
     };

@@ -12,8 +12,6 @@ use crate::render::SubmitOptions;
 const USER: u32 = 185;
 const WORK_DIR: &str = "/opt/spark/work-dir";
 const JOB_DIR: &str = "/opt/bareplane";
-/// A query keeps this number in its checkpoint, and writes files for each partition in each batch.
-const PARTITIONS_PER_EXECUTOR: u32 = 4;
 
 pub(crate) struct PodBuilder<'a> {
     /// The name of the job's objects.
@@ -63,23 +61,18 @@ impl PodBuilder<'_> {
 
     pub(crate) fn executor_template(&self) -> Value {
         let mut spec = self.spec(json!({"name": "executor"}), Vec::new(), Vec::new());
-        let selector = json!({"matchLabels": {"app.kubernetes.io/name": format!("{}-executor", self.name)}});
-        let term = json!({"weight": 100, "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": selector}});
-        spec["affinity"] =
-            json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}});
+        spec["affinity"] = Workload::executor_affinity(&format!("{}-executor", self.name));
         spec["automountServiceAccountToken"] = false.into();
         json!({"apiVersion": "v1", "kind": "Pod", "spec": spec})
     }
 
     pub(crate) fn driver_spec(&self) -> Value {
-        let fields =
-            [("POD", "metadata.name"), ("NAMESPACE", "metadata.namespace"), ("POD_IP", "status.podIP")];
         let container = json!({
             "name": "driver",
             "image": self.options.image,
             "command": ["/opt/spark/bin/spark-submit"],
             "args": self.submit_args(),
-            "env": fields.map(|(name, path)| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}})),
+            "env": Workload::driver_variables(),
             "resources": {"requests": {"cpu": "500m", "memory": "1536Mi"}},
         });
         let volume = json!({"name": "job", "configMap": {"name": self.name}});
@@ -95,30 +88,8 @@ impl PodBuilder<'_> {
 
     fn submit_args(&self) -> Vec<String> {
         let Self { name, options, workload, .. } = self;
-        let mut settings = vec![
-            "spark.kubernetes.namespace=$(NAMESPACE)".to_owned(),
-            "spark.kubernetes.driver.pod.name=$(POD)".to_owned(),
-            format!("spark.kubernetes.container.image={}", options.image),
-            format!("spark.kubernetes.executor.label.app.kubernetes.io/name={name}-executor"),
-            format!("spark.kubernetes.executor.podTemplateFile={JOB_DIR}/executor.json"),
-            format!("spark.executor.instances={}", options.executors),
-            // Otherwise the executors that are lost over months add up, and end the driver.
-            "spark.executor.failuresValidityInterval=10m".to_owned(),
-            // The name of the Service may still lead to an earlier driver.
-            "spark.driver.host=$(POD_IP)".to_owned(),
-            "spark.driver.bindAddress=0.0.0.0".to_owned(),
-            "spark.driver.port=7078".to_owned(),
-            "spark.driver.blockManager.port=7079".to_owned(),
-            "spark.jars.ivy=/tmp/ivy".to_owned(),
-            "spark.sql.session.timeZone=UTC".to_owned(),
-            format!("spark.sql.shuffle.partitions={}", options.executors * PARTITIONS_PER_EXECUTOR),
-        ];
-        settings.extend(
-            workload
-                .millicores
-                .map(|millicores| format!("spark.kubernetes.executor.request.cores={millicores}m")),
-        );
-        settings.extend(workload.memory.map(|size| format!("spark.executor.memory={}m", size.bytes >> 20)));
+        let (label, template) = (format!("{name}-executor"), format!("{JOB_DIR}/executor.json"));
+        let settings = workload.executor_settings(options.executors, [options.image, &label, &template]);
         let mut args =
             ["--master", "k8s://https://kubernetes.default.svc", "--deploy-mode", "client", "--name", name]
                 .map(str::to_owned)

@@ -38,12 +38,21 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
     for (name, input) in &query.from {
         let settings = &mut config["from"][name];
         settings["is_foreign"] = document.topic_origin(&input.topic).is_none().into();
+        let source = document.table_source(input);
         settings["kind"] = match document.topic_kind(&input.topic) {
             TopicKind::Changes if !input.reads_change_records() => "changes",
             TopicKind::Results => "results",
+            TopicKind::Revisions if input.columns.is_empty() && input.time.is_none() => "results",
+            TopicKind::Snapshots if source.is_some() => "snapshots",
+            _ if source.is_some() && !document.topics[&input.topic].key.is_empty() => "rows",
             _ => "events",
         }
         .into();
+        settings["columns"] = json!(input.columns);
+        if let Some(source) = document.only_source(&input.topic).filter(|_| input.columns.is_empty()) {
+            settings["source"] = json!(source.name);
+            settings["edits"] = crate::columns::edits(&source.clean).into();
+        }
         // A table's rows count whenever they arrive.
         if settings["kind"] != "events" {
             settings["time"] = Value::Null;
@@ -66,12 +75,9 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
 }
 
 /// Returns the options that the job reads from secrets.
-fn secrets(options: &[(&str, &Option<SecretRef>)], job: &mut Job) -> Value {
+fn secrets(options: &[(&str, &Option<SecretRef>)]) -> Value {
     let given = options.iter().filter_map(|(option, secret)| Some((*option, secret.as_ref()?)));
-    given
-        .inspect(|(_, secret)| job.need_secret(secret))
-        .map(|(option, secret)| (option, secret.to_string()))
-        .collect()
+    given.map(|(option, secret)| (option, secret.to_string())).collect()
 }
 
 fn database_lookup(database: &Database, table: &str, job: &mut Job) -> Result<Value, String> {
@@ -108,7 +114,7 @@ fn database_lookup(database: &Database, table: &str, job: &mut Job) -> Result<Va
         .collect();
     Ok(json!({
         "options": {"url": url, "driver": driver, "user": server.user, "dbtable": names.join("."), "fetchsize": "10000"},
-        "secrets": secrets(&[("password", &database.password)], job),
+        "secrets": secrets(&[("password", &database.password)]),
     }))
 }
 
@@ -136,7 +142,7 @@ fn lake_lookup(lake: &Lake, table: &str, job: &mut Job) -> Result<Value, String>
         .collect();
     Ok(json!({
         "options": options,
-        "secrets": secrets(&[("token", &lake.catalog_token), ("credential", &lake.catalog_credential)], job),
+        "secrets": secrets(&[("token", &lake.catalog_token), ("credential", &lake.catalog_credential)]),
         "namespace": namespace,
         "table": table,
     }))

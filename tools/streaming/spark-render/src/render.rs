@@ -25,7 +25,16 @@ impl SubmitOptions<'_> {
 }
 
 /// Renders the shell script that submits the job, and passes its own arguments on to it.
-pub(crate) fn submit_script(name: &str, options: &SubmitOptions) -> String {
+pub(crate) fn submit_script(name: &str, options: &SubmitOptions, workload: &pipeline::Workload) -> String {
+    let sizes = match workload.executors {
+        Some(count) => [
+            Some(format!("spark.executor.instances={count}")),
+            workload.memory.map(|size| format!("spark.executor.memory={}m", size.bytes >> 20)),
+        ],
+        None => [workload.driver_heap_mib().map(|mib| format!("spark.driver.memory={mib}m")), None],
+    };
+    let sizes =
+        sizes.into_iter().flatten().map(|setting| [" --conf ", &setting].concat()).collect::<String>();
     let packages: String =
         options.package_args().iter().map(|arg| format!(" {}", quoting::shell_word(arg))).collect();
     let checkpoint = quoting::shell_word(options.checkpoint);
@@ -33,7 +42,7 @@ pub(crate) fn submit_script(name: &str, options: &SubmitOptions) -> String {
     format!(
         "#!/bin/sh\n# Starts {name}; rendered by spark-render. Arguments go to the job; SPARK_SUBMIT is spark-submit.\n\
          exec \"${{SPARK_SUBMIT:-spark-submit}}\" --name {name}{packages} \\\n  \
-         --conf spark.sql.session.timeZone=UTC \\\n  \
+         --conf spark.sql.session.timeZone=UTC{sizes} \\\n  \
          \"$(dirname \"$0\")/{name}.py\" --checkpoint {checkpoint}{once_flag} \"$@\"\n"
     )
 }

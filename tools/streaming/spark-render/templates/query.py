@@ -1,19 +1,21 @@
 import argparse
 import json
 import re
+import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
 from functools import partial, reduce
 from typing import Any
 
+from columns import columns_header, spark_columns
 from common import NAME, kafka_options, publish_offsets, start_local_session, start_session, stop_local_session
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as f
 from pyspark.sql.streaming import DataStreamWriter, StreamingQuery
 from rows import Reader, Refusal, address, as_messages, as_rejects, columns_of, parse, quote, read_lookup, run_sql
-from stores import MAX_BATCH_MESSAGES, Checkpoint, Topics
+from stores import MAX_BATCH_MESSAGES, UNAVAILABLE, Checkpoint, Topics
 from tables import TableQuery
 
 # Streams: a query over events.
@@ -143,7 +145,21 @@ class StreamQuery:
             checkpoint.remove("rejects")
         checkpoint.save(definition=STEP["definition"], topics=inputs)
 
-    def rebuild(self, messages: DataFrame) -> None:
+    def learn_columns(self, is_once: bool) -> None:
+        """Takes the columns that the document omits from the newest messages, or else from the last run."""
+        for name, table in STEP["from"].items():
+            while not table["columns"]:
+                known = self.checkpoint.state.get("headers", {})
+                if header := self.topics.newest_header(table["topic"]) or known.get(table["topic"]):
+                    self.checkpoint.save(headers=known | {table["topic"]: header})
+                    table["columns"] = spark_columns(name, header)
+                    continue
+                print(f'{NAME}: the results wait, since {table["topic"]} has no message with its columns yet', file=sys.stderr)
+                if is_once:
+                    sys.exit(UNAVAILABLE)
+                time.sleep(BATCH_SECONDS)
+
+    def rebuild(self, messages: DataFrame, columns: str) -> None:
         """Catches up without writing, and then replaces the results in the topic."""
         staged = self.checkpoint.url(f"{self.directory}/staged")
 
@@ -156,11 +172,11 @@ class StreamQuery:
         results = self.spark.read.parquet(f"{staged}/*")
         if STEP["key"]:
             results = results.groupBy("key").agg(f.max_by("value", "order").alias("value"))
-        lost = self.topics.replace_results(self.topics.published_keys(), results.select("key", "value"))
+        generation, lost = self.topics.write_generation(results.select("key", "value"), columns)
         for table in STEP["from"].values():
             self.reporter.counts[table["topic"]]["forgets_lost"] = 1
         self.reporter.counts[FIRST_TOPIC]["lost"] += lost
-        self.checkpoint.save(is_rebuilding=False)
+        self.checkpoint.save(is_rebuilding=False, generation_header=generation)
         earlier = (name for name in self.checkpoint.names("") if re.fullmatch(r"results(-\d+)?", name) and name != self.directory)
         for name in [*earlier, f"{self.directory}/staged"]:
             self.checkpoint.remove(name)
@@ -173,12 +189,14 @@ class StreamQuery:
             writer = writer.trigger(availableNow=True) if is_bounded else writer.trigger(processingTime=f"{BATCH_SECONDS} seconds")
             return writer.format("kafka").options(**self.topics.writer_options, checkpointLocation=self.checkpoint.url(name)).start()
 
+        self.learn_columns(is_once)
         while True:
             rows = stream_results(self.spark, self.read, partial(read_lookup, self.spark))
             self.check_definition(rows, self.topics.take_request(self.checkpoint))
             if self.checkpoint.state.get("is_rebuilding"):
-                self.rebuild(as_messages(rows))
-            messages = address(as_messages(rows), self.topics.max_bytes).observe(OUTPUT, f.count_if(f.col("topic") != STEP["to"]).alias("lost"))
+                self.rebuild(as_messages(rows), columns_header(rows.schema))
+            messages = address(as_messages(rows), self.topics.max_bytes, columns_header(rows.schema), self.checkpoint.state.get("generation_header", ""))
+            messages = messages.observe(OUTPUT, f.count_if(f.col("topic") != STEP["to"]).alias("lost"))
             results = start(messages.writeStream.outputMode(STEP["mode"]), self.directory)
             rejects = start(reduce(lambda left, right: left.union(right), [rejected_messages(name, self.read) for name in STEP["from"]]).writeStream, "rejects")
             while not (results.awaitTermination(BATCH_SECONDS) & rejects.awaitTermination(1)):
@@ -222,9 +240,12 @@ def run_sample(spark: SparkSession, rows: dict[str, list[str]], directory: str) 
     def look_up(name: str) -> DataFrame:
         return spark.read.json(save(name))
 
+    for table in STEP["from"].values():
+        if not table["columns"]:
+            inferred = look_up(table["topic"])
+            times = {table["time"]["field"]: f.current_timestamp()} if table["time"] else {}
+            table["columns"] = inferred.withColumns(times).schema.toNullable().toDDL()
     if STEP["mode"] == "table":
-        for table in STEP["from"].values():
-            table["columns"] = table["columns"] or look_up(table["topic"]).schema.toDDL()
         inputs = {name: parse(name, as_frame).where("error is null").select("row.*") for name in STEP["from"]}
         results = as_messages(run_sql(spark, inputs, look_up))
     else:

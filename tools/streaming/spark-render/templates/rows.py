@@ -132,12 +132,13 @@ def as_messages(results: DataFrame) -> DataFrame:
     return results.select(message_key(results).alias("key"), f.to_json(f.struct("*"), JSON_OPTIONS).alias("value"))
 
 
-def address(messages: DataFrame, max_bytes: int, columns: str = "") -> DataFrame:
+def address(messages: DataFrame, max_bytes: int, columns: str, generation: str = "") -> DataFrame:
     """Gives each result its topic. Of one that is too large, the start goes to the rejects of the first input."""
     is_large = f.octet_length(f.concat_ws("", "key", "value")) + len(columns) > max_bytes
     reject_topic = next(iter(STEP["from"].values()))["topic"] + ".reject"
     error = header("error", f.lit(f'a result of {STEP["name"]} is larger than max.message.bytes of {STEP["to"]}'))
+    headers = [header(f"bareplane.{name}", f.lit(text)) for name, text in (("columns", columns), ("generation", generation)) if text]
     return messages.select(
         f.when(is_large, reject_topic).otherwise(STEP["to"]).alias("topic"),
         *(f.when(is_large, f.substring(name, 1, 1024)).otherwise(f.col(name)).alias(name) for name in ("key", "value")),
-        f.when(is_large, f.array(error)).when(f.lit(bool(columns)), f.array(header("bareplane.columns", f.lit(columns)))).alias("headers"))
+        f.when(is_large, f.array(error)).otherwise(f.array(*headers)).alias("headers"))

@@ -1,7 +1,9 @@
 import json
 import sys
+import time
 from typing import Any
 
+from columns import newest_columns
 from common import NAME
 from py4j.protocol import Py4JJavaError
 from pyspark.sql import DataFrame, SparkSession
@@ -13,7 +15,9 @@ from rows import address
 
 DEFAULT_MESSAGE_BYTES = 1 << 20
 MAX_MESSAGE_BYTES = 16 << 20
-FRAMING_BYTES = 200
+FRAMING_BYTES = 300
+RECENT_OFFSETS = 1000
+UNAVAILABLE = 3
 MAX_BATCH_MESSAGES = 1_000_000
 
 
@@ -76,11 +80,14 @@ class Topics:
         except Py4JJavaError:
             return DEFAULT_MESSAGE_BYTES
 
-    def offset_sum(self, topic: str, end: str) -> int:
-        """Adds up the `earliest` or the `latest` offsets."""
+    def offsets(self, topic: str, end: str) -> dict[int, int]:
+        """Returns the `earliest` or the `latest` offset of each partition."""
         count = self.admin.describeTopics([topic]).allTopicNames().get()[topic].partitions().size()
         wanted = {self.kafka.common.TopicPartition(topic, number): getattr(self.kafka.clients.admin.OffsetSpec, end)() for number in range(count)}
-        return sum(found.offset() for found in self.admin.listOffsets(wanted).all().get().values())
+        return {partition.partition(): found.offset() for partition, found in self.admin.listOffsets(wanted).all().get().items()}
+
+    def offset_sum(self, topic: str, end: str) -> int:
+        return sum(self.offsets(topic, end).values())
 
     def request(self, checkpoint: Checkpoint) -> dict[str, Any] | None:
         """Returns what kafka-topics has asked of this definition of the query, unless that is done."""
@@ -118,11 +125,25 @@ class Topics:
         messages = self.read(subscribe=STEP["to"]).where("key is not null").groupBy(f.col("key").cast("string").alias("key"))
         return messages.agg(f.max_by(f.isnull("value"), "offset").alias("is_deleted")).where("not is_deleted").select("key", f.lit("").alias("value"))
 
-    def replace_results(self, old: DataFrame, new: DataFrame, columns: str = "") -> int:
+    def write_changes(self, old: DataFrame, new: DataFrame, columns: str, generation: str) -> int:
         """Writes the results that are new or different, and a tombstone for each that is gone. Returns how many are too large."""
         pairs = new.join(old.withColumnRenamed("value", "old"), "key", "full").where("not value <=> old")
-        messages = address(pairs, self.max_bytes, columns).persist()
+        messages = address(pairs, self.max_bytes, columns, generation).persist()
         self.write(messages)
         lost: int = messages.where(f.col("topic") != STEP["to"]).count()
         messages.unpersist()
         return lost
+
+    def write_generation(self, results: DataFrame, columns: str) -> tuple[str, int]:
+        """Writes all results, and their number, by which a reader knows that it has them. Returns the header for later ones."""
+        count = address(results, self.max_bytes, columns).where(f.col("topic") == STEP["to"]).count()
+        generation = f"{time.time_ns() // 1_000_000} {count}"
+        return generation, self.write_changes(self.published_keys(), results, columns, f"{generation} snapshot")
+
+    def newest_header(self, topic: str) -> str | None:
+        """Returns the columns that the last messages of a topic name."""
+        starts, ends = self.offsets(topic, "earliest"), self.offsets(topic, "latest")
+        recent = {topic: {number: max(starts[number], end - RECENT_OFFSETS) for number, end in ends.items()}}
+        messages = self.read(assign=json.dumps({topic: list(ends)}), startingOffsets=json.dumps(recent), includeHeaders="true")
+        header: str | None = messages.agg(newest_columns()).collect()[0][0]
+        return header

@@ -6,41 +6,19 @@ from collections import Counter, defaultdict
 from functools import partial
 from typing import Any
 
+from columns import columns_header, header_text, newest_columns, spark_columns
 from common import NAME, publish_offsets
+from pyspark.errors import AnalysisException
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as f
-from pyspark.sql import types as t
 from rows import as_messages, as_rejects, parse, read_lookup, run_sql
-from stores import MAX_BATCH_MESSAGES, Checkpoint, Topics
+from stores import MAX_BATCH_MESSAGES, UNAVAILABLE, Checkpoint, Topics
 
 # Tables: a query over rows that change. The checkpoint has the current rows of each input, and the last results. After
 # a change the SQL runs on all rows, and the results that differ are written.
 
 STORED_ROWS = "id string, value string, lacks array<string>"
-SPARK_TYPES = {"bool": "boolean", "int": "bigint", "decimal": "decimal(38,18)", "json": "string"}
 PAUSE_SECONDS = 10
-UNAVAILABLE = 3
-
-
-def spark_columns(header: str) -> str:
-    """Converts the header `bareplane.columns`."""
-    described = json.loads(header)
-    local_times = {name: "timestamp_ntz" for name, kind in described.get("logical_types", {}).items() if kind == "local-timestamp"}
-    types = {name: SPARK_TYPES.get(kind, kind) for name, kind in described["columns"].items()} | local_times
-    return ", ".join(f'`{name.replace("`", "``")}` {kind}' for name, kind in types.items())
-
-
-def columns_header(schema: t.StructType) -> str:
-    kinds = {t.BooleanType: "bool", t.IntegralType: "int", (t.FloatType, t.DoubleType): "double", (t.StringType, t.BinaryType): "string",
-             (t.TimestampType, t.TimestampNTZType): "timestamp", t.DateType: "date"}
-    columns = {field.name: next((kind for types, kind in kinds.items() if isinstance(field.dataType, types)), "json") for field in schema}
-    columns |= {field.name: field.dataType.simpleString() for field in schema if isinstance(field.dataType, t.DecimalType)}
-    local_times = {field.name: "local-timestamp" for field in schema if isinstance(field.dataType, t.TimestampNTZType)}
-    return json.dumps({"columns": columns, "key": STEP["key"], "logical_types": local_times}, separators=(",", ":"))
-
-
-def header_text(name: str) -> Column:
-    return f.get(f.filter("headers", lambda header: header["key"] == name), 0)["value"].cast("string")
 
 
 def fields_of(text: Column) -> Column:
@@ -64,6 +42,14 @@ def read_changes(messages: DataFrame) -> DataFrame:
     unchanged = f.coalesce(f.col("record")["unchanged"].try_cast("array<string>"), f.array())
     rows = records.where(before.isNotNull() | after.isNotNull())
     return rows.select(f.inline(f.when(has_moved, f.array(old, new)).otherwise(f.array(new))), unchanged.alias("lacks"), "offset")
+
+
+def read_rows(messages: DataFrame, is_keyed: bool) -> DataFrame:
+    """Returns the versions of plain rows. A key moves when its topic gets more partitions, and then only the time orders them."""
+    row_id = f.col("key").cast("string") if is_keyed else f.lit(None)
+    rows = messages.groupBy(f.coalesce(row_id, f.concat_ws(" ", "partition", "offset")).alias("id"), "partition").agg(
+        f.max_by(f.col("value").cast("string"), "offset").alias("value"), f.max(f.unix_millis("timestamp")).alias("offset"))
+    return rows.select("id", "value", f.array().cast("array<string>").alias("lacks"), "offset")
 
 
 def follow(earlier: Column, later: Column) -> Column:
@@ -110,11 +96,11 @@ class TableQuery:
         if batch <= table.get("batch", -1):
             return
         messages.persist()
-        position, columns = f.split(header_text("bareplane.position"), " "), header_text("bareplane.columns")
+        position, snapshot = f.split(header_text("bareplane.position"), " "), header_text("filename")
         is_truncate = f.get_json_object(f.col("value").cast("string"), "$.op") == "t"
         marks = {"truncate": is_truncate, "start": f.get(position, 2) == "0", "end": f.get(position, 3) == "end"}
         last = messages.agg(*(f.coalesce(f.max(f.when(is_marked, f.col("offset"))), f.lit(-1)).alias(mark) for mark, is_marked in marks.items()),
-                            f.max_by(columns, f.when(columns.isNotNull(), f.col("timestamp"))).alias("columns"), f.count("*").alias("rows")).collect()[0]
+                            newest_columns().alias("columns"), f.max_by(snapshot, "offset").alias("snapshot"), f.count("*").alias("rows")).collect()[0]
         table |= {"batch": batch, "columns": last["columns"] or table.get("columns"), "has_messages": table.get("has_messages") or last["rows"] > 0}
         if kind == "changes":
             if last["truncate"] >= 0:
@@ -122,9 +108,12 @@ class TableQuery:
             if max(last["start"], last["end"]) >= 0:
                 table["is_in_snapshot"] = last["start"] > last["end"]
             versions = read_changes(messages.where(f.col("offset") > last["truncate"]))
+        elif kind == "snapshots":
+            if last["rows"] and last["snapshot"] != table.get("snapshot"):
+                rows, table["snapshot"], table["is_whole"] = rows.limit(0), last["snapshot"], True
+            versions = read_rows(messages.where(snapshot == last["snapshot"]), is_keyed=False)
         else:
-            row_id = f.col("key").cast("string") if kind == "results" else f.concat_ws(" ", "partition", "offset")
-            versions = messages.select(row_id.alias("id"), f.col("value").cast("string"), f.array().cast("array<string>").alias("lacks"), "offset")
+            versions = read_rows(messages, is_keyed=kind != "events")
         if kind == "events":
             rejects = as_rejects(parse(name, lambda _: messages))
             self.topics.write(rejects)
@@ -140,6 +129,9 @@ class TableQuery:
         topic = STEP["from"][name]["topic"]
         if not self.table(topic):
             self.save_table(topic, {"is_whole": self.topics.offset_sum(topic, "earliest") == 0})
+        # A query costs seconds even without messages. An open transaction keeps `ends` below the latest offsets.
+        if self.ends.get(topic) == {str(number): end for number, end in self.topics.offsets(topic, "latest").items()} and "batch" in self.table(topic):
+            return
         messages = self.topics.stream(topic).options(includeHeaders=True, maxOffsetsPerTrigger=MAX_BATCH_MESSAGES).load()
         writer = messages.writeStream.foreachBatch(partial(self.apply_batch, name)).trigger(availableNow=True)
         query = writer.option("checkpointLocation", self.checkpoint.url(f"{self.directory(topic)}/stream")).start()
@@ -154,13 +146,15 @@ class TableQuery:
             return f"the snapshot of {topic} has not ended"
         if kind == "changes" and not table["is_whole"]:
             raise SystemExit(f"{NAME}: messages of {topic} have expired; db-capture resnapshot publishes that table again")
-        if (kind == "changes" or not self.declared_columns[name]) and not table.get("has_messages"):
-            return f"{topic} has no message yet"
+        if "source" in STEP["from"][name] and kind != "snapshots" and not table["is_whole"]:
+            raise SystemExit(f'{NAME}: messages of {topic} have expired; give {STEP["from"][name]["source"]} a new name and a new topic')
+        if not table.get("columns" if not self.declared_columns[name] else "has_messages") and (kind == "changes" or not self.declared_columns[name]):
+            return f"{topic} has no message with its columns yet"
         return None
 
     def typed_rows(self, name: str) -> DataFrame:
         source, topic = STEP["from"][name], STEP["from"][name]["topic"]
-        source["columns"] = self.declared_columns[name] or spark_columns(self.table(topic)["columns"])
+        source["columns"] = self.declared_columns[name] or spark_columns(name, self.table(topic)["columns"])
         messages = parse(name, self.rows)
         if source["kind"] != "events":
             is_incomplete = f.arrays_overlap("lacks", f.lit(messages.select("row.*").columns))
@@ -169,6 +163,24 @@ class TableQuery:
                 raise SystemExit(f"{NAME}: the row {wrong.id} of {topic}: {wrong.error}")
         return messages.where("error is null").select("row.*")
 
+    def query(self) -> DataFrame:
+        """Refuses SQL that uses a column which a cursor has read only for the newer rows."""
+        inputs, look_up = {name: self.typed_rows(name) for name in STEP["from"]}, partial(read_lookup, self.spark)
+        results = run_sql(self.spark, inputs, look_up)
+        for name, table in STEP["from"].items():
+            if "source" not in table or table["kind"] == "snapshots":
+                continue
+            missing = f.array_except(f.lit(inputs[name].columns), f.json_object_keys("value"))
+            for (column,) in self.rows(table["topic"]).select(f.explode(missing)).distinct().collect():
+                try:
+                    is_used = run_sql(self.spark, inputs | {name: inputs[name].drop(column)}, look_up).columns != results.columns
+                except AnalysisException:
+                    is_used = True
+                if is_used:
+                    raise SystemExit(f'{NAME}: the older rows of {table["topic"]} lack the column {column}\n'
+                                     f'hint: give the source {table["source"]} a new name, so that it reads all rows again; without a `key`, also a new topic')
+        return results
+
     def compute(self) -> None:
         """Stores the results before any is written, so that a run after a crash completes the same ones."""
         state = self.checkpoint.state
@@ -176,7 +188,7 @@ class TableQuery:
                   [self.table(table["topic"]).get("batch") for table in STEP["from"].values()]]
         if inputs == state.get("inputs"):
             return
-        results = run_sql(self.spark, {name: self.typed_rows(name) for name in STEP["from"]}, partial(read_lookup, self.spark))
+        results = self.query()
         pending = {"directory": f"outputs/{uuid.uuid4()}", "columns": columns_header(results.schema), "to": STEP["to"]}
         self.remove_unused()
         as_messages(results).write.parquet(self.checkpoint.url(pending["directory"]))
@@ -193,10 +205,15 @@ class TableQuery:
             return
         # With another topic, the next results are compared with what that has.
         if pending["to"] == STEP["to"]:
-            is_known = state.get("published") and state["published"]["to"] == STEP["to"] and not state.get("is_rebuilding")
-            old = self.stored(state["published"]) if is_known else self.topics.published_keys()
-            counts = self.counts[next(iter(STEP["from"].values()))["topic"]]
-            counts.update(lost=self.topics.replace_results(old, self.stored(pending), pending["columns"]), forgets_lost=not is_known)
+            published = state.get("published") or {}
+            is_known = all(published.get(name) == pending[name] for name in ("to", "columns")) and "generation" in published and not state.get("is_rebuilding")
+            counts, results = self.counts[next(iter(STEP["from"].values()))["topic"]], self.stored(pending)
+            if is_known:
+                generation, lost = published["generation"], self.topics.write_changes(self.stored(published), results, pending["columns"], published["generation"])
+            else:
+                generation, lost = self.topics.write_generation(results, pending["columns"])
+            counts.update(lost=lost, forgets_lost=not is_known)
+            pending = pending | {"generation": generation}
         self.checkpoint.save(published=pending, pending=None, is_rebuilding=False)
 
     def remove_unused(self) -> None:

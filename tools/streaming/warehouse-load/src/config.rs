@@ -16,6 +16,8 @@ pub(crate) struct LoadConfig {
     /// The key columns of a merge; empty for an append.
     pub(crate) key_columns: Vec<String>,
     pub(crate) source: RowSource,
+    /// Whether the rows are the results of a query in a lake, whose types create the table.
+    pub(crate) is_of_query: bool,
     on_empty: Option<OnEmpty>,
 }
 
@@ -101,7 +103,9 @@ impl LoadConfig {
             pipeline::OnEmpty::Refill => OnEmpty::Refill,
             pipeline::OnEmpty::Continue => OnEmpty::Continue,
         });
-        Ok(Self { warehouse, table, key_columns, source, on_empty: args.on_empty.or(on_empty) })
+        let is_of_query = matches!((&source, step), (RowSource::Lake { topic: Some(topic), .. }, Some((pipeline, _)))
+            if !args.fixed_columns && pipeline.queries.iter().any(|query| query.to == *topic));
+        Ok(Self { warehouse, table, key_columns, source, is_of_query, on_empty: args.on_empty.or(on_empty) })
     }
 
     /// Returns whether the loads of an emptied table no longer count. Fails if the user must decide: a later job may
@@ -131,10 +135,7 @@ pub(crate) fn find_step<'a>(pipeline: &'a Pipeline, args: &LoadArgs) -> cli::Res
 
 fn from_pipeline((pipeline, warehouse): Step, explicit_input: Option<RowSource>) -> cli::Result<RawConfig> {
     let warehouse = warehouse.clone();
-    let lake = pipeline.sinks.iter().find_map(|sink| match sink {
-        Sink::Lake(lake) if lake.name == warehouse.from => Some(lake),
-        _ => None,
-    });
+    let lake = pipeline.lake(&warehouse.from);
     let url = lake.map(|lake| lake.url.clone()).unwrap_or_default();
     // For a lake, `file:PATH` is its directory, not a file that contains the URL.
     let url = if url.starts_with("env:") { UrlText::read(&url)?.as_str().to_owned() } else { url };

@@ -103,3 +103,8 @@ pub(crate) fn add_counts(total: &mut Load, load: &Load) {
     total.superseded += load.superseded;
     total.rejected += load.rejected;
 }
+
+/// Returns the columns of a topic; `None` if the lake has no rows of it.
+pub(crate) fn schema(lake: &Lake, topic: &str) -> cli::Result<Option<lake::Schema>> {
+    Ok(lake.table_layout(topic).context(format!("reading the columns of {topic}"))?.map(|(schema, _)| schema))
+}

@@ -119,6 +119,12 @@
 //! Readers wait only if columns or the key change, and a view on a column keeps its type from changing. A table is
 //! loaded again after it was dropped, truncated, restored or rewritten.
 //!
+//! # Results of queries
+//! A step whose `from` is an Iceberg lake reads the topics of that lake's queries in the same way. Each gets a table with the
+//! query's types and the topic's `key`; results are replaced and deleted. When an edit changes the columns, all rows are
+//! replaced at once, and a column that is gone stays, with nulls. A table that fails is named by kafka-lag(1), and with
+//! `--until end` by the status. From a Parquet lake, the table of a query is created too, also in Redshift.
+//!
 //! # Redshift
 //! The URL is `redshift://[USER@]CLUSTER/DATABASE` or `redshift-serverless://WORKGROUP/DATABASE`. Add
 //! `?secret=ARN` to log in with a secret of AWS Secrets Manager. Redshift reads the files of a lake from S3
@@ -265,7 +271,7 @@ struct LoadArgs {
     /// What to do if a table was emptied after a lake's rows were appended to it [default: refuse]
     #[arg(long, value_name = "ACTION")]
     on_empty: Option<OnEmpty>,
-    /// Where to stop copying a capture [default: never]
+    /// Where to stop reading topics [default: never]
     #[arg(long, value_name = "POSITION", requires = "pipeline")]
     until: Option<Until>,
     #[command(flatten)]
@@ -330,11 +336,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
-    if let Some((pipeline, warehouse)) = step.filter(|(_, warehouse)| warehouse.capture.is_some()) {
+    if let Some((pipeline, warehouse)) = step.filter(|(pipeline, warehouse)| {
+        warehouse.capture.is_some() || !pipeline.warehouse_topics(warehouse).is_empty()
+    }) {
         if !should_apply || load_args.input.is_some() {
             return Err(cli::Error::invalid(
                 "reading arguments",
-                "this step copies a capture, so it has no plan and no --in",
+                format!(
+                    "this step {}, so it has no plan and no --in",
+                    if warehouse.capture.is_some() { "copies a capture" } else { "reads topics" }
+                ),
             )
             .hint("kafka-lag shows what waits, and copy-diff what differs"));
         }

@@ -1,5 +1,7 @@
 //! What a sink must be able to do with its tables.
 
+use std::collections::BTreeMap;
+
 use message::change::RowChange;
 use records::RowError;
 use serde::{Deserialize, Serialize};
@@ -15,6 +17,12 @@ pub struct CopyState {
     pub position: Position,
     /// The offset after that message.
     pub offset: i64,
+    /// For the results of a query: the next offset in each partition, whose sum is `offset`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub offsets: BTreeMap<i32, i64>,
+    /// The ID of the topic with those offsets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<String>,
     /// The columns and the key.
     pub columns: SourceColumns,
     /// The number of rows that were rejected since the snapshot started.

@@ -68,7 +68,8 @@ impl Table {
                 self.flush(copies, keep)?;
                 copies.abort(&self.topic);
                 copies.begin_snapshot(&self.topic, &columns)?;
-                self.taken = Some(CopyState { position, offset: offset + 1, columns, rejected: 0 });
+                self.taken =
+                    Some(CopyState { position, offset: offset + 1, columns, ..CopyState::default() });
                 self.is_in_snapshot = true;
             }
             (Some(taken), columns) if position == current.next() => {

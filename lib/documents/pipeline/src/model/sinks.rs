@@ -5,6 +5,7 @@ use units::{Size, Span};
 
 use super::{Pipeline, is_default};
 use crate::defaults;
+use crate::engines::Unsupported;
 use crate::expressions::{Partition, SecretRef};
 
 /// A step that stores the rows of topics.
@@ -112,7 +113,7 @@ impl Default for Roll {
     }
 }
 
-/// A sink that loads a lake's files into a table of an analytical database.
+/// A sink that loads the rows of a lake or a capture into an analytical database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
@@ -120,7 +121,7 @@ impl Default for Roll {
 pub struct Warehouse {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The lake whose files are loaded.
+    /// The lake whose rows are loaded: the files of a Parquet lake, or the topics of an Iceberg lake.
     #[serde(default, skip_serializing_if = "is_default")]
     pub from: String,
     /// The lake's topic to load; may be null if the lake has only one.
@@ -134,7 +135,7 @@ pub struct Warehouse {
     /// The IAM role with which Redshift reads the lake: an ARN, or `default`. Null means the default role,
     /// and is required for other databases.
     pub role: Option<String>,
-    /// The target table.
+    /// The target table; absent for one with the name of each topic.
     #[serde(default, skip_serializing_if = "is_default")]
     pub table: String,
     /// The key columns that identify a row; required for merging.
@@ -149,7 +150,7 @@ pub struct Warehouse {
     /// The capture whose tables are copied, instead of `from`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub capture: Option<String>,
-    /// The schema of a capture's tables; absent for the user's current one.
+    /// The schema of the tables, without `table`; absent for the user's current one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub schema: Option<String>,
     /// Whether bad rows go to a file in the state directory; otherwise they end the step.
@@ -258,6 +259,74 @@ pub struct UnknownSink {
 }
 
 impl Pipeline {
+    /// Finds a lake by its name.
+    pub fn lake(&self, name: &str) -> Option<&Lake> {
+        self.sinks.iter().find_map(|sink| match sink {
+            Sink::Lake(lake) if lake.name == name => Some(lake),
+            _ => None,
+        })
+    }
+
+    /// Returns the topics that a warehouse reads itself. It does so beside an Iceberg lake, whose files it cannot load.
+    pub fn warehouse_topics(&self, warehouse: &Warehouse) -> Vec<&String> {
+        let lake = self.lake(&warehouse.from).filter(|lake| lake.format == TableFormat::Iceberg);
+        let topics = lake.into_iter().flat_map(|lake| &lake.from);
+        topics.filter(|topic| warehouse.topic.as_ref().is_none_or(|selected| selected == *topic)).collect()
+    }
+
+    /// Returns the topics of queries whose tables a sink creates, and replaces when their columns change.
+    pub fn copied_results<'a>(&'a self, sink: &'a Sink) -> Vec<&'a String> {
+        match sink {
+            Sink::Lake(lake) if lake.format == TableFormat::Iceberg => {
+                let is_table = |topic: &&String| {
+                    self.queries.iter().any(|query| query.to == **topic && self.reads_tables(query))
+                };
+                lake.from.iter().filter(is_table).collect()
+            }
+            Sink::Warehouse(warehouse) => self.warehouse_topics(warehouse),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the consumer group that shows a sink's lag in those topics.
+    pub fn results_group(&self, sink: &Sink) -> String {
+        format!("{}.results", self.sink_group(sink))
+    }
+
+    /// Reports the warehouses that cannot take the rows of their lake.
+    pub(crate) fn warehouse_problems(&self) -> Vec<Unsupported> {
+        let mut problems = Vec::new();
+        for (index, sink) in self.sinks.iter().enumerate() {
+            let Sink::Warehouse(warehouse @ Warehouse { capture: None, from, .. }) = sink else { continue };
+            let Some(lake) = self.lake(from) else { continue };
+            let mut report =
+                |key: &str, reason: String| problems.push((format!("sinks[{index}].{key}"), reason));
+            let topics = self.warehouse_topics(warehouse);
+            let is_foreign = |topic: &&&String| !self.queries.iter().any(|query| query.to == ***topic);
+            if lake.format == TableFormat::Parquet {
+                if warehouse.table.is_empty() {
+                    report("table", "missing: a Parquet lake is loaded into one table".to_owned());
+                }
+            } else if let Some(capture) = &lake.capture {
+                report("from", format!("{from} copies a capture; use `capture: {capture}` instead"));
+            } else if crate::validators::canonical_scheme(&warehouse.url).starts_with("redshift") {
+                report("from", format!("{from} is an Iceberg lake; Redshift loads from format: parquet"));
+            } else if let Some(topic) = topics.iter().find(is_foreign) {
+                report(
+                    "from",
+                    format!(
+                        "{from} is an Iceberg lake, and no query writes {topic}; choose a `topic`, or load it from a second lake with format: parquet"
+                    ),
+                );
+            } else if !warehouse.key.is_empty()
+                && topics.iter().any(|topic| self.topics[*topic].key != warehouse.key)
+            {
+                report("key", "the table has the `key` of its topic; leave this one out".to_owned());
+            }
+        }
+        problems
+    }
+
     /// Finds a sink by name. `select` returns a sink's settings if it is of the requested kind.
     ///
     /// # Errors

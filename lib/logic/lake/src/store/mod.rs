@@ -119,7 +119,10 @@ impl Store {
     }
 
     /// Writes a small file, replacing any existing one.
-    pub(crate) fn replace(&self, name: &str, content: &[u8]) -> Result<()> {
+    ///
+    /// # Errors
+    /// Fails if the store refuses it, or is unavailable.
+    pub fn replace(&self, name: &str, content: &[u8]) -> Result<()> {
         match &self.0 {
             Backend::Local(store) => store.replace(name, content),
             Backend::S3(store) => Ok(store.bucket.replace(name, content)?),

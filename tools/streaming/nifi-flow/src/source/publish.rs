@@ -10,6 +10,8 @@ use super::{
 const DEFAULT_MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The room that is left for a message's key and headers.
 const ENVELOPE_BYTES: usize = 1024;
+/// The further room for a schema, which takes about 100 bytes a column.
+const SCHEMA_BYTES: usize = 64 << 10;
 /// In this character set, a regular expression counts bytes.
 const BYTES_AS_CHARACTERS: &str = "ISO-8859-1";
 
@@ -36,6 +38,16 @@ impl Target {
             ("Transactional ID Prefix", txn_prefix.to_owned()),
         ];
         Self { properties, max_row_bytes: max_bytes - ENVELOPE_BYTES }
+    }
+
+    /// Gives each message the schema of its rows, and the name of the `FlowFile` in which they were read.
+    pub(super) fn with_column_headers(mut self, is_wanted: bool) -> Self {
+        if is_wanted {
+            self.properties.push(("FlowFile Attribute Header Pattern", r"avro\.schema|filename".to_owned()));
+            self.properties.push(("compression.type", "gzip".to_owned()));
+            self.max_row_bytes -= SCHEMA_BYTES.min(self.max_row_bytes / 2);
+        }
+        self
     }
 }
 

@@ -1,4 +1,4 @@
-//! Keeps a table for each table of a capture.
+//! Keeps a table for each table of a capture, or for the results of each query.
 //!
 //! The table `bareplane_copies` says which tables are the capture's, and has their states. A snapshot is collected in a
 //! staging table. It then replaces the rows in one transaction, so that the table keeps its readers, grants and views.
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use capture_stream::{
-    Change, Copies, CopyState, FollowOptions, Rejected, Stream, copy_name, warehouse_column,
+    Change, Copies, CopyState, FollowOptions, Rejected, ResultFollower, Stream, copy_name, warehouse_column,
 };
 use cli::{Answer, Context, Error};
 use database::WaitPolicy;
@@ -35,6 +35,28 @@ pub(crate) fn follow(
 ) -> cli::Result {
     let (sink, signal) = (Sink::Warehouse(warehouse.clone()), Arc::clone(stop));
     let connection = BrokerArgs::from_documents(args.platform.clone()).connection(pipeline.kafka.as_ref())?;
+    if warehouse.capture.is_none() {
+        let connection = &connection.with_stop_check(move || signal.is_requested());
+        let (schema, table) = warehouse
+            .table
+            .split_once('.')
+            .map_or((warehouse.schema.clone(), &*warehouse.table), |(schema, table)| {
+                (Some(schema.to_owned()), table)
+            });
+        // The owner is the pipeline, so that a step keeps its tables under a new name.
+        let mut tables = Tables::open(&Warehouse { schema, ..warehouse.clone() }, &pipeline.name, stop)?;
+        let (table, is_bounded) = (Some(table).filter(|name| !name.is_empty()), args.until.is_some());
+        let follower = ResultFollower {
+            pipeline,
+            sink: &sink,
+            table,
+            connection,
+            is_bounded,
+            stop,
+            metrics: Some(&args.metrics),
+        };
+        return follower.run(&mut tables).map(|()| Answer::Yes);
+    }
     let stream = Stream::new(
         pipeline,
         Stream::find_capture(pipeline, sink.capture())?,

@@ -46,6 +46,15 @@ pub(crate) fn load(
     let source_key = declared.as_ref().map(|declared| declared.key.clone());
     let has_outdated_key =
         declared.as_ref().is_some_and(|declared| declared.has_outgrown(&config.key_columns));
+    if let RowSource::Lake { url, topic: Some(topic) } = &config.source
+        && config.is_of_query
+    {
+        let schema = crate::lake_source::schema(&crate::lake_source::open(url, &args.aws, stop)?, topic)?;
+        let columns = schema.iter().flat_map(lake::Schema::columns);
+        declared = Some(SourceColumns::new(
+            columns.map(|column| (column.name.clone(), column.data_type.to_string(), None)),
+        ));
+    }
     let mut opened_rows = None;
     let target = match session.describe_table(&config.table) {
         Err(error) if error.code == Some("no_such_table") && !args.fixed_columns => {

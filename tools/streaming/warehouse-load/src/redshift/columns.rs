@@ -65,10 +65,9 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
     if errors.is_empty() { Ok(mappings) } else { Err(errors) }
 }
 
-fn map_column(lake_type: ColumnType, target: &Column) -> Option<ColumnMapping> {
-    let name = quote_identifier(&target.name);
-    let is_number = matches!(lake_type, ColumnType::Int | ColumnType::Double | ColumnType::Decimal { .. });
-    let staging_type = match lake_type {
+/// Returns the type into which COPY reads a column of a lake.
+pub(crate) fn lake_sql_type(lake_type: ColumnType) -> String {
+    match lake_type {
         ColumnType::Bool => "BOOLEAN".to_owned(),
         ColumnType::Int => "BIGINT".to_owned(),
         ColumnType::Double => "DOUBLE PRECISION".to_owned(),
@@ -77,7 +76,13 @@ fn map_column(lake_type: ColumnType, target: &Column) -> Option<ColumnMapping> {
         ColumnType::Text | ColumnType::Json => "VARCHAR(65535)".to_owned(),
         ColumnType::Timestamp => "TIMESTAMP".to_owned(),
         ColumnType::Date => "DATE".to_owned(),
-    };
+    }
+}
+
+fn map_column(lake_type: ColumnType, target: &Column) -> Option<ColumnMapping> {
+    let name = quote_identifier(&target.name);
+    let is_number = matches!(lake_type, ColumnType::Int | ColumnType::Double | ColumnType::Decimal { .. });
+    let staging_type = lake_sql_type(lake_type);
     let (mut conversion, mut round_trip) = (None, None);
     match (lake_type, &*target.data_type) {
         (ColumnType::Bool, "boolean")

@@ -71,6 +71,10 @@ pub(crate) fn load(
         version_field: endpoint.version_field.clone(),
         role: endpoint.role.clone(),
     };
+    if let Some(topic) = topic.filter(|_| config.is_of_query && should_apply) {
+        let schema = crate::lake_source::schema(&open(url, &args.aws, stop)?, topic)?;
+        table::create_if_missing(&mut api, &sql, schema.as_ref(), &context)?;
+    }
     let (columns, ledger_columns) = table::describe(&mut api, &mut sql, &context)?;
     if !ledger_columns.is_empty() {
         // Upgrade a ledger of an earlier release. If this user may not alter it, it stays usable, because the

@@ -1,9 +1,10 @@
-//! Reads the definitions of the target table and the ledger from Redshift's system views.
+//! Creates the target table, and reads its definition and that of the ledger from Redshift's system views.
 
 use cli::Error;
+use database::load::quote_identifier;
 
-use super::api::DataApiClient;
-use super::columns::Column;
+use super::api::{DataApiClient, StatementOutcome};
+use super::columns::{Column, lake_sql_type};
 use super::sql::Statements;
 
 /// Returns the table's columns and the ledger's column names, which are empty if there is no ledger. Also
@@ -43,4 +44,30 @@ pub(crate) fn describe(
         name.clone_from(&table_column.name);
     }
     Ok((columns, ledger_columns))
+}
+
+/// `IF NOT EXISTS` alone would need the privilege to create tables.
+pub(crate) fn create_if_missing(
+    api: &mut DataApiClient,
+    sql: &Statements,
+    schema: Option<&lake::Schema>,
+    context: &str,
+) -> cli::Result<()> {
+    let exists = api
+        .query(context, sql.select_columns())?
+        .iter()
+        .any(|row| row.first().and_then(Option::as_ref) != Some(&sql.ledger));
+    let Some(schema) = schema.filter(|_| !exists) else { return Ok(()) };
+    let definition = |column: &lake::Column| {
+        format!("{} {}", quote_identifier(&column.name), lake_sql_type(column.data_type))
+    };
+    let columns: Vec<_> = schema.columns().iter().map(definition).collect();
+    let (schema_name, table) = (quote_identifier(&sql.schema), quote_identifier(&sql.table));
+    match api.execute(
+        context,
+        &[format!("CREATE TABLE IF NOT EXISTS {schema_name}.{table} ({})", columns.join(", "))],
+    )? {
+        StatementOutcome::Failed(failure) => Err(failure.to_error(context)),
+        StatementOutcome::Finished(_) => Ok(()),
+    }
 }

@@ -32,6 +32,7 @@ pub(super) struct RowWriter<'a> {
     encoder: RowEncoder,
     /// The last row of each changed key, which is a list of SQL values; `None` if it is deleted.
     pending: HashMap<String, Option<Row>>,
+    appended: Vec<Row>,
     rejected: Rejected,
     /// The column and the reason of a substitute, by the index of its row.
     substituted: BTreeMap<usize, (String, &'static str)>,
@@ -70,6 +71,7 @@ impl<'a> RowWriter<'a> {
             key_indices,
             encoder,
             pending: HashMap::new(),
+            appended: Vec::new(),
             rejected: Vec::new(),
             substituted: BTreeMap::new(),
         }
@@ -88,6 +90,7 @@ impl<'a> RowWriter<'a> {
                 self.push(index, change)?;
             } else {
                 self.pending.clear();
+                self.appended.clear();
                 self.session.execute(&format!("DELETE FROM {}", self.table))?;
             }
         }
@@ -149,6 +152,11 @@ impl<'a> RowWriter<'a> {
 
     fn push(&mut self, index: usize, change: &RowChange) -> Result<()> {
         let Some((old_key, row)) = self.encode_change(index, change) else { return Ok(()) };
+        if self.key.is_empty() {
+            // Without a key, a query only adds results.
+            self.appended.extend(row);
+            return Ok(());
+        }
         if let Some(row) = row.as_ref().filter(|_| !change.unchanged.is_empty()) {
             if self.pending.contains_key(&old_key) || self.pending.contains_key(&self.key_of(row)) {
                 self.flush()?;
@@ -197,7 +205,8 @@ impl<'a> RowWriter<'a> {
                 keys.join("), (")
             ))?;
         }
-        self.copy(&rows.into_iter().flatten().collect::<Vec<_>>())
+        let appended = std::mem::take(&mut self.appended);
+        self.copy(&rows.into_iter().flatten().chain(appended).collect::<Vec<_>>())
     }
 
     /// Inserts rows. Those that the server refuses are found by bisection.

@@ -75,10 +75,25 @@ fn row_count_label(rows: usize) -> String {
 }
 
 fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
-    let columns = part.columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect();
-    let mut rows = ChartData::new("", columns);
+    let day_micros = |cell: &Cell| match cell {
+        Cell::Text(text) => Some(i64::from(values::time::parse_days(text)?) * values::time::MICROS_PER_DAY),
+        _ => None,
+    };
+    let mut columns = part.columns.clone();
+    // A table shows dates as they are, but they can be the axis of a line.
+    if drawing == ChartKind::Line && columns.iter().all(|column| column.kind != ColumnKind::Time) {
+        let has_dates = |col: &usize| {
+            part.rows.iter().all(|row| row[*col] == Cell::Empty || day_micros(&row[*col]).is_some())
+        };
+        (0..columns.len()).find(has_dates).into_iter().for_each(|col| columns[col].kind = ColumnKind::Time);
+    }
+    let mut rows = ChartData::new(
+        "",
+        columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect(),
+    );
     let chart_value = |(cell, column): (&Cell, &Column)| match cell {
         Cell::Empty => Value::Null,
+        Cell::Text(_) if column.kind == ColumnKind::Time => day_micros(cell).map_or(Value::Null, Value::Time),
         Cell::Time(time_us) if column.kind == ColumnKind::Time => Value::Time(*time_us),
         Cell::Time(time_us) => Value::Text(cell_format::format_time(*time_us, true)),
         Cell::Number(text) if column.kind == ColumnKind::Number => {
@@ -87,7 +102,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
         Cell::Number(text) | Cell::Text(text) | Cell::Nested(text) => Value::Text(text.clone()),
     };
     for row in &part.rows {
-        rows.push(row.iter().zip(&part.columns).map(chart_value).collect());
+        rows.push(row.iter().zip(&columns).map(chart_value).collect());
     }
     rows.to_svg(match drawing {
         ChartKind::Line => ChartType::Line,

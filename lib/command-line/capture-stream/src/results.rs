@@ -1,0 +1,311 @@
+//! Keeps a table for each topic of a query's results.
+//!
+//! The headers of a result name its columns and its generation. A query begins a generation by writing all its results,
+//! and the table is replaced once these have arrived. Until then, readers have the earlier ones.
+
+mod batch;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use cli::{Context, Error, MetricsArgs};
+use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, TopicPartition};
+use message::change::{Op, RowChange};
+use pipeline::{Pipeline, Sink};
+use process::StopSignal;
+use streaming_records::SourceColumns;
+
+use self::batch::{Batch, Origin};
+use crate::{Change, Copies, CopyState, HEARTBEAT_INTERVAL, Position, Rejected};
+
+/// The size at which changes are committed. The first results of a generation are committed together.
+const MAX_BATCH_BYTES: usize = 64 << 20;
+const MAX_PROBLEM_BYTES: usize = 600;
+const MIN_PAUSE: Duration = Duration::from_secs(2);
+
+type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// The settings of a sink for the results of queries.
+pub struct ResultFollower<'a> {
+    /// The document.
+    pub pipeline: &'a Pipeline,
+    /// The sink.
+    pub sink: &'a Sink,
+    /// The name of the table, if it is not that of the topic.
+    pub table: Option<&'a str>,
+    /// The settings for the brokers.
+    pub connection: &'a Connection,
+    /// Whether the run ends at the current end of the topics.
+    pub is_bounded: bool,
+    /// The signal that ends the run.
+    pub stop: &'a StopSignal,
+    /// The file that shows progress; `None` if another part of the run writes it.
+    pub metrics: Option<&'a MetricsArgs>,
+}
+
+impl ResultFollower<'_> {
+    /// Keeps the tables up to date. One that fails does not stop the others; kafka-lag finds it in the sink's group.
+    ///
+    /// # Errors
+    /// Fails if Kafka or the store is unavailable. A bounded run also fails at its end if a table has.
+    pub fn run(&self, copies: &mut dyn Copies) -> cli::Result<()> {
+        let cluster = self.connection.cluster().context("connecting to Kafka")?;
+        let group = self.pipeline.results_group(self.sink);
+        let consumer =
+            Consumer::assigned(self.connection, Some(&group), Isolation::Committed, &Offsets::new())
+                .context("connecting to Kafka")?;
+        let (mut problems, mut row_count) = (BTreeMap::new(), 0);
+        loop {
+            let mut failure = None;
+            for topic in self.pipeline.copied_results(self.sink) {
+                let mut table = Table {
+                    follower: self,
+                    cluster: &cluster,
+                    copies,
+                    topic,
+                    offsets: Offsets::new(),
+                    row_count: &mut row_count,
+                };
+                let result = table.catch_up();
+                let offsets = table.offsets;
+                if self.stop.is_requested() {
+                    return self.interrupted();
+                }
+                let problem = result.as_ref().err().map(ToString::to_string);
+                publish_offsets(&consumer, &offsets, problem.as_deref());
+                let is_new = problems.insert(topic, problem.clone()).as_ref() != Some(&problem);
+                let Err(error) = result else { continue };
+                copies.abort(self.table.unwrap_or(topic));
+                copies.check_connection()?;
+                let unreported =
+                    if self.is_bounded { failure.replace(error) } else { is_new.then_some(error) };
+                unreported.into_iter().for_each(|error| cli::warn(error.to_string()));
+            }
+            if self.is_bounded {
+                return failure.map_or(self.report(row_count), Err);
+            }
+            let pause = Duration::from(self.sink.commit_interval()).max(MIN_PAUSE);
+            let started_at = Instant::now();
+            while let Some(left) = pause.checked_sub(started_at.elapsed()) {
+                self.report(row_count).or_else(cli::skip_metrics)?;
+                if self.stop.sleep(left.min(HEARTBEAT_INTERVAL)) {
+                    return self.interrupted();
+                }
+            }
+        }
+    }
+
+    fn interrupted(&self) -> cli::Result<()> {
+        let is_early = self.is_bounded || self.stop.is_timed_out();
+        if is_early { Err(Error::unavailable("copying results", self.stop.reason())) } else { Ok(()) }
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
+    fn report(&self, row_count: u64) -> cli::Result<()> {
+        self.metrics.map_or(Ok(()), |metrics| {
+            metrics.write(&[("result_sink_in_total", "Results read.", row_count as f64)])
+        })
+    }
+}
+
+/// No run resumes from these offsets, so a failure is not fatal.
+fn publish_offsets(consumer: &Consumer, offsets: &Offsets, problem: Option<&str>) {
+    let metadata = problem.map(|text| {
+        serde_json::json!({"problem": text[..text.floor_char_boundary(MAX_PROBLEM_BYTES)]}).to_string()
+    });
+    let committed = |(partition, offset): (&TopicPartition, &i64)| {
+        (
+            partition.clone(),
+            CommittedOffset { offset: *offset, metadata: metadata.clone().unwrap_or_default() },
+        )
+    };
+    if !offsets.is_empty()
+        && let Err(error) = consumer.commit(&offsets.iter().map(committed).collect())
+    {
+        cli::warn(format!("publishing the lag: {error}"));
+    }
+}
+
+struct Table<'a, 'c> {
+    follower: &'a ResultFollower<'a>,
+    cluster: &'a Cluster,
+    copies: &'a mut (dyn Copies + 'c),
+    topic: &'a String,
+    /// The offsets up to which the table has the topic.
+    offsets: Offsets,
+    row_count: &'a mut u64,
+}
+
+impl Table<'_, '_> {
+    fn context(&self) -> String {
+        format!("copying {}", self.topic)
+    }
+
+    /// The remedy is part of the message, since kafka-lag shows only that.
+    fn needs_rebuild(&self, reason: &str) -> Error {
+        let writers = self.follower.pipeline.writers_of(self.topic);
+        let step = writers.first().map_or("NAME", |step| step.name);
+        Error::invalid(
+            self.context(),
+            format!("{reason}; kafka-topics rebuild --step {step} writes all results again"),
+        )
+    }
+
+    fn catch_up(&mut self) -> cli::Result<()> {
+        let (context, name) = (self.context(), self.follower.table.unwrap_or(self.topic));
+        let partitions = self.cluster.topic(self.topic).context(&context)?.topic_partitions();
+        let topic_id = self.cluster.topic_id(self.topic).context(&context)?;
+        let starts = self.cluster.start_offsets(&partitions).context(&context)?;
+        let ends = self.cluster.end_offsets(&partitions).context(&context)?;
+        self.offsets.clone_from(&starts);
+        let mut stored = self.copies.state(name)?;
+        let has_table = stored.is_some();
+        let next_offset = |state: &CopyState, partition: &TopicPartition| {
+            state.offsets.get(&partition.partition).copied().unwrap_or_default()
+        };
+        stored.take_if(|state| {
+            state.topic_id != topic_id
+                || partitions.iter().any(|it| !(starts[it]..=ends[it]).contains(&next_offset(state, it)))
+        });
+        let has_gap = stored.is_none() && (has_table || starts.values().any(|start| *start > 0));
+        if let Some(state) = &stored {
+            self.offsets = partitions
+                .iter()
+                .map(|partition| (partition.clone(), next_offset(state, partition)))
+                .collect();
+        }
+        loop {
+            let generation = stored.as_ref().map_or(0, |state| state.position.snapshot);
+            let (batch, offsets) = self.read(&ends, generation, !(has_gap && has_table))?;
+            let base = stored.filter(|_| batch.generation == generation);
+            if base.is_none()
+                && (batch.generation > 0 && !batch.has_snapshot()
+                    || batch.generation == 0 && has_gap && has_table)
+            {
+                if has_gap {
+                    return Err(self.needs_rebuild("messages have expired before they were read"));
+                }
+                cli::info(format!(
+                    "{name} stays as it is, until the query has written all its results again"
+                ));
+                return Ok(());
+            } else if batch.is_empty() {
+                self.offsets = offsets;
+                return Ok(());
+            } else if base.is_none() && batch.generation == 0 && has_gap {
+                cli::warn(format!("{name} lacks the results that have expired"));
+            }
+            let columns = batch.columns().or(base.as_ref().map(|base| base.columns.clone()));
+            let state = CopyState {
+                position: Position { snapshot: batch.generation, number: 0 },
+                offset: offsets.values().sum(),
+                offsets: offsets.iter().map(|(partition, offset)| (partition.partition, *offset)).collect(),
+                topic_id: topic_id.clone(),
+                columns: columns
+                    .ok_or_else(|| self.needs_rebuild("the messages do not name their columns"))?,
+                rejected: 0,
+            };
+            self.write(name, &batch, base.as_ref(), &state.columns)?;
+            self.copies.commit(name, &state)?;
+            (self.offsets, stored) = (offsets, Some(state));
+        }
+    }
+
+    /// Reads up to `ends`. With `may_end_early`, a batch of the given generation ends when it is large.
+    fn read(
+        &mut self,
+        ends: &Offsets,
+        generation: u64,
+        may_end_early: bool,
+    ) -> cli::Result<(Batch, Offsets)> {
+        let (mut batch, mut offsets, context) =
+            (Batch::new(generation), self.offsets.clone(), self.context());
+        let mut unread: Offsets =
+            offsets.clone().into_iter().filter(|(partition, offset)| *offset < ends[partition]).collect();
+        if unread.is_empty() {
+            return Ok((batch, offsets));
+        }
+        let ResultFollower { connection, stop, .. } = self.follower;
+        let consumer =
+            Consumer::assigned(connection, None, Isolation::Committed, &unread).context(&context)?;
+        let mut received_at = Instant::now();
+        while !(unread.is_empty()
+            || may_end_early && batch.generation == generation && batch.bytes >= MAX_BATCH_BYTES)
+        {
+            let (partition, next_offset) =
+                match consumer.poll(Duration::from_millis(100)).context(&context)? {
+                    _ if stop.is_requested() => return Err(Error::unavailable(context, stop.reason())),
+                    Event::Message(message) => {
+                        let origin = Origin {
+                            partition: message.partition(),
+                            time_ms: message.time_ms().unwrap_or_default(),
+                        };
+                        batch.push(origin, (message.key(), message.value()), message.headers());
+                        *self.row_count += 1;
+                        (TopicPartition::new(self.topic, message.partition()), message.offset() + 1)
+                    }
+                    Event::PartitionEof(partition, offset) => (partition, offset),
+                    _ if received_at.elapsed() > connection.request_timeout() => {
+                        return Err(consumer.explain(kafka::Error::Timeout)).context(context);
+                    }
+                    _ => continue,
+                };
+            unread.retain(|other, _| *other != partition || next_offset < ends[other]);
+            offsets.insert(partition, next_offset);
+            received_at = Instant::now();
+        }
+        Ok((batch, offsets))
+    }
+
+    /// Applies a batch to the table with the state `base`, or else replaces its rows.
+    fn write(
+        &mut self,
+        name: &str,
+        batch: &Batch,
+        base: Option<&CopyState>,
+        columns: &SourceColumns,
+    ) -> cli::Result<()> {
+        let rejected: Rejected = if let Some(base) = base {
+            if base.columns.key != columns.key
+                || columns
+                    .columns
+                    .iter()
+                    .any(|(name, new)| base.columns.type_of(name).is_some_and(|old| old != new))
+            {
+                return Err(self.needs_rebuild("the key or the type of a column has changed"));
+            }
+            let deletes = batch.deleted(columns).map(|key| change(Op::Delete, Some(key.into()), None));
+            let changes: Vec<_> =
+                deletes.chain(batch.rows().map(|row| change(Op::Insert, None, Some(row.into())))).collect();
+            self.copies.apply(name, base, columns, &changes)?
+        } else {
+            self.copies.begin_snapshot(name, columns)?;
+            self.copies.append(name, &batch.rows().collect::<Vec<_>>())?
+        };
+        let Some((_, error)) = rejected.first() else { return Ok(()) };
+        let column = error.field.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+        let reason = format!(
+            "the table cannot take {} results: {column}{}; change the query, as with coalesce for a key that is null",
+            rejected.len(),
+            error.message
+        );
+        Err(Error::invalid(self.context(), reason))
+    }
+}
+
+fn change<'a>(
+    op: Op,
+    before: Option<std::borrow::Cow<'a, str>>,
+    after: Option<std::borrow::Cow<'a, str>>,
+) -> Change<'a> {
+    Change::Row(Box::new(RowChange {
+        op,
+        before,
+        after,
+        unchanged: Vec::new(),
+        is_snapshot: false,
+        has_unique_position: false,
+        table: "".into(),
+        position: message::change::Position::default(),
+    }))
+}

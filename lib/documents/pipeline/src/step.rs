@@ -1,0 +1,215 @@
+//! The steps of a document as one list, with what each reads, writes and keeps.
+
+use crate::capture::Capture;
+use crate::clean::Rule;
+use crate::expressions::SecretRef;
+use crate::model::{Engine, Lake, Pipeline, Sink, Source, SourceEngine, StateStore, Windows};
+use crate::query::Query;
+use crate::transform::Transform;
+
+/// A step of any kind.
+#[derive(Clone, Debug)]
+pub struct Step<'a> {
+    /// The step's path in the document.
+    pub path: String,
+    /// The step's name.
+    pub name: &'a String,
+    /// Its settings.
+    pub kind: StepKind<'a>,
+    /// The topics that it reads. Those of a capture's sink are known only to the capture.
+    pub inputs: Vec<&'a String>,
+    /// The topic that it writes; `None` for a capture or a sink.
+    pub output: Option<&'a String>,
+    /// The secrets that it reads, besides the login to Kafka.
+    pub secrets: Vec<SecretRef>,
+    /// The place of its position and its state.
+    pub state: StateLocation,
+}
+
+/// The settings of a step.
+#[derive(Clone, Copy, Debug)]
+pub enum StepKind<'a> {
+    /// An entry of `sources`.
+    Source(&'a Source),
+    /// An entry of `captures`.
+    Capture(&'a Capture),
+    /// An entry of `transforms`.
+    Transform(&'a Transform),
+    /// An entry of `windows`.
+    Windows(&'a Windows),
+    /// An entry of `queries`.
+    Query(&'a Query),
+    /// An entry of `sinks`.
+    Sink(&'a Sink),
+}
+
+/// The place where a step keeps what its next run needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StateLocation {
+    /// Topics and consumer groups.
+    Kafka,
+    /// A file in its state directory.
+    File,
+    /// A checkpoint of Spark.
+    Checkpoint,
+    /// NiFi's own state.
+    Nifi,
+    /// The store that it writes.
+    Target,
+}
+
+impl Step<'_> {
+    /// Whether Spark runs it.
+    pub fn is_spark(&self) -> bool {
+        self.state == StateLocation::Checkpoint
+    }
+}
+
+fn hash_keys(rules: &[Rule]) -> impl Iterator<Item = SecretRef> {
+    rules.iter().filter_map(|rule| if let Rule::Hash(hash) = rule { hash.key.clone() } else { None })
+}
+
+/// A URL may be a reference to a secret.
+fn login<'a>(url: impl Into<Option<&'a String>>, password: Option<&SecretRef>) -> Vec<SecretRef> {
+    url.into().and_then(|url| url.parse().ok()).into_iter().chain(password.cloned()).collect()
+}
+
+fn lake_secrets(lake: &Lake) -> Vec<SecretRef> {
+    // For a lake, `file:` is its directory.
+    let url = login(Some(&lake.url).filter(|url| url.starts_with("env:")), None);
+    let catalog = login(&lake.catalog, lake.catalog_token.as_ref());
+    [url, catalog, Vec::from_iter(lake.catalog_credential.clone())].concat()
+}
+
+impl Pipeline {
+    /// Returns all steps: sources, captures, transforms, windows, queries and sinks.
+    pub fn steps(&self) -> Vec<Step<'_>> {
+        fn list<'a, T>(
+            key: &str,
+            steps: &'a [T],
+            kind: fn(&'a T) -> StepKind<'a>,
+        ) -> Vec<(String, StepKind<'a>)> {
+            steps.iter().enumerate().map(|(index, step)| (format!("{key}[{index}]"), kind(step))).collect()
+        }
+        let lists = [
+            list("sources", &self.sources, StepKind::Source),
+            list("captures", &self.captures, StepKind::Capture),
+            list("transforms", &self.transforms, StepKind::Transform),
+            list("windows", &self.windows, StepKind::Windows),
+            list("queries", &self.queries, StepKind::Query),
+            list("sinks", &self.sinks, StepKind::Sink),
+        ];
+        lists.into_iter().flatten().map(|(path, kind)| self.describe(path, kind)).collect()
+    }
+
+    /// Finds a step by its name.
+    pub fn step(&self, name: &str) -> Option<Step<'_>> {
+        self.steps().into_iter().find(|step| step.name == name)
+    }
+
+    /// Returns the steps that name a topic as their output.
+    pub fn writers_of(&self, topic: &str) -> Vec<Step<'_>> {
+        self.steps().into_iter().filter(|step| step.output.is_some_and(|output| output == topic)).collect()
+    }
+
+    fn describe<'a>(&'a self, path: String, kind: StepKind<'a>) -> Step<'a> {
+        let (name, inputs, output, state) = match kind {
+            StepKind::Source(source) => {
+                let state = match (source.engine, source.state) {
+                    (SourceEngine::Nifi, _) => StateLocation::Nifi,
+                    (_, StateStore::Kafka) => StateLocation::Kafka,
+                    (_, StateStore::File) => StateLocation::File,
+                };
+                (&source.name, Vec::new(), Some(&source.to), state)
+            }
+            StepKind::Capture(capture) => (&capture.name, Vec::new(), None, StateLocation::Kafka),
+            StepKind::Transform(step) => (&step.name, vec![&step.from], Some(&step.to), StateLocation::Kafka),
+            StepKind::Windows(step) => {
+                let state = if step.engine == Engine::Spark {
+                    StateLocation::Checkpoint
+                } else {
+                    StateLocation::Kafka
+                };
+                (&step.name, step.inputs().collect(), Some(&step.to), state)
+            }
+            StepKind::Query(query) => {
+                let inputs = query.from.values().map(|input| &input.topic).collect();
+                (&query.name, inputs, Some(&query.to), StateLocation::Checkpoint)
+            }
+            StepKind::Sink(Sink::Lake(lake)) => {
+                (&lake.name, lake.from.iter().collect(), None, StateLocation::Target)
+            }
+            StepKind::Sink(Sink::Warehouse(sink)) => {
+                (&sink.name, self.warehouse_topics(sink), None, StateLocation::Target)
+            }
+            StepKind::Sink(Sink::Nosql(sink)) => {
+                (&sink.name, sink.from.iter().collect(), None, StateLocation::File)
+            }
+        };
+        Step { path, name, kind, inputs, output, secrets: self.secrets_of(kind), state }
+    }
+
+    fn secrets_of(&self, kind: StepKind) -> Vec<SecretRef> {
+        let database = |name: &String| {
+            self.databases
+                .get(name)
+                .map(|database| login(&database.url, database.password.as_ref()))
+                .unwrap_or_default()
+        };
+        match kind {
+            StepKind::Source(source) => {
+                database(&source.from).into_iter().chain(hash_keys(&source.clean)).collect()
+            }
+            StepKind::Capture(capture) => {
+                let keys = capture.rules.values().flat_map(|rules| hash_keys(&rules.clean));
+                database(&capture.from).into_iter().chain(keys).collect()
+            }
+            StepKind::Transform(step) => hash_keys(&step.clean).collect(),
+            StepKind::Windows(_) => Vec::new(),
+            StepKind::Query(query) => {
+                let of_lookup = |lookup| {
+                    self.lake_of(lookup).map(lake_secrets).or(lookup.database.as_ref().map(database))
+                };
+                query.lookups.values().filter_map(of_lookup).flatten().collect()
+            }
+            StepKind::Sink(Sink::Lake(lake)) => lake_secrets(lake),
+            StepKind::Sink(Sink::Warehouse(sink)) => login(&sink.url, sink.password.as_ref()),
+            StepKind::Sink(Sink::Nosql(sink)) => login(&sink.url, sink.password.as_ref()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_step_has_its_topics_and_only_its_own_secrets() {
+        let text = "version: 1\nname: p\nkafka: {}\ntopics: {a: {key: [id]}, b: {key: [id]}}\n\
+            databases: {d: {url: 'postgres://u@h/d', password: 'env:D'}}\n\
+            sources: [{name: s, from: d, table: t, to: a, state: kafka, mode: incremental, cursor: [id],\n \
+            clean: [{hash: {fields: [x], key: 'file:key'}}]}]\n\
+            queries: [{name: q, from: {a: {}}, lookups: {m: {database: d, table: m}}, to: b, sql: SELECT id FROM a}]\n\
+            sinks: [{kind: lake, name: l, from: [b], url: 'file:l', format: iceberg}, {kind: warehouse, name: w, from: l, url: 'env:W'}]";
+        let pipeline = crate::parse(text).unwrap();
+        let summary = |step: &super::Step| {
+            let secrets: Vec<_> = step.secrets.iter().map(ToString::to_string).collect();
+            format!(
+                "{} {:?} {:?} {} {:?}",
+                step.name,
+                step.inputs,
+                step.output,
+                secrets.join(","),
+                step.state
+            )
+            .replace('"', "")
+        };
+        assert_eq!(
+            pipeline.steps().iter().map(summary).collect::<Vec<_>>(),
+            [
+                "s [] Some(a) env:D,file:key Kafka",
+                "q [a] Some(b) env:D Checkpoint",
+                "l [b] None  Target",
+                "w [b] None env:W Target"
+            ]
+        );
+    }
+}

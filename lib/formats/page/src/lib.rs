@@ -1,0 +1,42 @@
+//! Renders records as one HTML page, without scripts or outside resources.
+//!
+//! [`Page::read`] groups lines of JSON into sections with typed columns, and [`Page::render`] gives each a table and
+//! perhaps a chart. All text of the records is escaped.
+
+mod cell_format;
+mod nested;
+mod page;
+mod part;
+mod summary;
+
+/// The sections of a page.
+#[derive(Debug, Default)]
+pub struct Page(Vec<part::Part>);
+
+impl Page {
+    /// Reads records, one a line.
+    ///
+    /// # Errors
+    /// Fails if a line is not a JSON object, or a table would be too large.
+    pub fn read(lines: &[u8]) -> Result<Self, String> {
+        part::read_parts(lines).map(Self)
+    }
+
+    /// Whether there were no records.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds the sections of another page.
+    pub fn append(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
+    /// Returns the HTML.
+    ///
+    /// # Errors
+    /// Fails if a chart does not fit its rows.
+    pub fn render(&self, title: &str) -> Result<String, String> {
+        page::render(title, &self.0)
+    }
+}

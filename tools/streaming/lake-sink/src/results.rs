@@ -1,0 +1,54 @@
+//! Keeps the Iceberg tables of the queries over tables, beside the step's other topics.
+
+use std::sync::Arc;
+
+use capture_stream::ResultFollower;
+use cli::{Answer, Error, Out};
+use lake_options::{Access, OpenLake};
+use pipeline::{Pipeline, Sink};
+
+use crate::Args;
+use crate::capture::Tables;
+use crate::iceberg::load::IcebergLoader;
+use crate::job::Job;
+use crate::loader::RunState;
+
+pub(crate) fn run(
+    mut job: Job,
+    (pipeline, sink): &(Pipeline, Sink),
+    access: &Access,
+    args: &Args,
+    out: &mut Out,
+) -> cli::Result {
+    let stop = Arc::clone(access.stop);
+    let connection =
+        &args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop.is_requested());
+    let results = pipeline.copied_results(sink);
+    job.topics.retain(|topic| !results.contains(&topic));
+    let (is_bounded, is_alone) = (args.until.is_some(), job.topics.is_empty());
+    let follow_results = || {
+        let metrics = is_alone.then_some(&args.metrics);
+        // The owner is the pipeline, so that a step keeps its tables under a new name.
+        let mut tables = Tables::open(&job, access, format!("results.{}", pipeline.name))?;
+        ResultFollower { pipeline, sink, table: None, connection, is_bounded, stop: access.stop, metrics }
+            .run(&mut tables)
+    };
+    if is_alone {
+        return follow_results().map(|()| Answer::Yes);
+    }
+    let OpenLake::Iceberg(catalog) = access.open(&job.location, false)? else {
+        return Err(Error::invalid(format!("opening the lake {}", job.location), "it has no Iceberg tables"));
+    };
+    let mut loader = IcebergLoader::new(RunState::new(&job, args, access.stop, out)?, catalog, args);
+    // Without an end, neither part may go on alone.
+    let end_service = |_: &Error| {
+        if !is_bounded {
+            _ = nix::sys::signal::raise(nix::sys::signal::SIGTERM);
+        }
+    };
+    std::thread::scope(|scope| {
+        let follower = scope.spawn(|| follow_results().inspect_err(end_service));
+        let answer = crate::load(&mut loader, args, access.stop).inspect_err(end_service);
+        follower.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).and(answer)
+    })
+}

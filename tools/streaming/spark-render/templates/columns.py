@@ -1,0 +1,67 @@
+import json
+from typing import Any
+
+from pyspark.sql import Column
+from pyspark.sql import functions as f
+from pyspark.sql import types as t
+
+# Columns: the headers in which a writer tells the types of its rows.
+
+SPARK_TYPES = {"bool": "boolean", "int": "bigint", "decimal": "decimal(38,18)", "json": "string"}
+AVRO_TYPES = {"boolean": "boolean", "int": "bigint", "long": "bigint", "float": "double", "double": "double", "date": "date",
+              "timestamp-millis": "timestamp", "timestamp-micros": "timestamp"}
+
+
+def header_text(name: str) -> Column:
+    return f.get(f.filter("headers", lambda header: header["key"] == name), 0)["value"].cast("string")
+
+
+def newest_columns() -> Column:
+    """Aggregates messages to their last header with columns: ours, or NiFi's."""
+    text = f.coalesce(header_text("bareplane.columns"), header_text("avro.schema"))
+    return f.max_by(text, f.when(text.isNotNull(), f.struct("timestamp", "offset")))
+
+
+def avro_type(declared: Any) -> str:
+    if isinstance(declared, list):
+        return avro_type(next((branch for branch in declared if branch != "null"), "string"))
+    if isinstance(declared, str):
+        return AVRO_TYPES.get(declared, "string")
+    if declared.get("logicalType") != "decimal":
+        return avro_type(declared.get("logicalType", declared["type"]))
+    return f'decimal({declared["precision"]},{declared.get("scale", 0)})' if declared["precision"] <= 38 else SPARK_TYPES["decimal"]
+
+
+def edit_columns(types: dict[str, str], verb: str, names: Any) -> dict[str, str]:
+    """Applies what a cleaning rule does to the columns."""
+    if verb in ("keep", "drop"):
+        return {name: kind for name, kind in types.items() if (name in names) == (verb == "keep")}
+    if verb == "rename":
+        return {names.get(name, name): kind for name, kind in types.items() if name in names or name not in names.values()}
+    if verb == "copy":
+        return types | {name: types[original] for name, original in names.items() if original in types}
+    return types | {name: kind for name, kind in names.items() if verb == "set" or name not in types}
+
+
+def spark_columns(name: str, header: str) -> str:
+    """Converts the header of an input to Spark's notation. NiFi's is from before the cleaning."""
+    described = json.loads(header)
+    if "fields" in described:
+        types = {field["name"]: avro_type(field["type"]) for field in described["fields"]}
+        for verb, names in STEP["from"][name].get("edits", []):
+            types = edit_columns(types, verb, names)
+    else:
+        types = {column: SPARK_TYPES.get(kind, kind) for column, kind in described["columns"].items()}
+        types |= {column: "timestamp_ntz" for column, kind in described.get("logical_types", {}).items() if kind == "local-timestamp"}
+    if (event_time := STEP["from"][name]["time"]) and event_time["field"] in types:
+        types[event_time["field"]] = "timestamp"
+    return ", ".join(f'`{column.replace("`", "``")}` {kind}' for column, kind in types.items())
+
+
+def columns_header(schema: t.StructType) -> str:
+    kinds = {t.BooleanType: "bool", t.IntegralType: "int", (t.FloatType, t.DoubleType): "double", (t.StringType, t.BinaryType): "string",
+             (t.TimestampType, t.TimestampNTZType): "timestamp", t.DateType: "date"}
+    columns = {field.name: next((kind for types, kind in kinds.items() if isinstance(field.dataType, types)), "json") for field in schema}
+    columns |= {field.name: field.dataType.simpleString() for field in schema if isinstance(field.dataType, t.DecimalType)}
+    local_times = {field.name: "local-timestamp" for field in schema if isinstance(field.dataType, t.TimestampNTZType)}
+    return json.dumps({"columns": columns, "key": STEP["key"], "logical_types": local_times}, separators=(",", ":"))
