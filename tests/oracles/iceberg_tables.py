@@ -98,4 +98,5 @@ def spark(_verb):
         print("end", flush=True)
 
 
-{"pyiceberg": pyiceberg, "spark": spark}[sys.argv[1]](*sys.argv[2:])
+if __name__ == "__main__":
+    {"pyiceberg": pyiceberg, "spark": spark}[sys.argv[1]](*sys.argv[2:])

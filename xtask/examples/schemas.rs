@@ -88,6 +88,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<platform_records::AreaStatus>("area"),
         named_schema::<platform_records::CommandEntry>("command"),
         named_schema::<platform_records::HistoryEntry>("history"),
+        named_schema::<platform_records::ProbeResult>("probe"),
         named_schema::<records::Change>("change"),
         named_schema::<records::Difference>("difference"),
         named_schema::<records::FileRecord>("file"),

@@ -62,7 +62,10 @@ removed_step() {
   edit '/name: stock,\|name: shortages,\|^  stock:\|^  shortages:\|Running out/d; s/, shortages\]/]/'
   RESULTS=(revenue methods pages)
 }
-more_partitions() { edit 's/payments: {partitions: 2/payments: {partitions: 5/; s/  methods: {/&partitions: 3, /'; }
+more_partitions() {
+  edit 's/payments: {partitions: 2/payments: {partitions: 5/; s/  methods: {/&partitions: 3, /'
+  expect 0 kafka-topics apply --allow-partition-increase pipeline.yaml
+}
 database_outage() {
   mariadb_stop "$WORK/maria" && change_rows && assert_run payments
   expect 0 stores_equal_sql revenue pages

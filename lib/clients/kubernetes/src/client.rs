@@ -132,6 +132,20 @@ impl Client {
     /// Fails if the server returns an error or the list is not complete by the deadline.
     pub fn list<T: DeserializeOwned>(&self, path: &str, query: &str, deadline: Instant) -> Result<Vec<T>> {
         let mut objects = Vec::new();
+        self.for_each(path, query, deadline, |object| objects.push(object)).map(|()| objects)
+    }
+
+    /// Passes on each object of a list, and keeps only one page of them in memory. `query` is as for [`Client::list`].
+    ///
+    /// # Errors
+    /// As [`Client::get`].
+    pub fn for_each<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &str,
+        deadline: Instant,
+        mut on_object: impl FnMut(T),
+    ) -> Result<()> {
         let mut continue_token = String::new();
         for _ in 0..MAX_PAGES {
             let continue_param = if continue_token.is_empty() {
@@ -142,10 +156,10 @@ impl Client {
             let selectors = if query.is_empty() { String::new() } else { format!("&{query}") };
             let page: ListPage<T> =
                 self.get(&format!("{path}?limit={PAGE_SIZE}{selectors}{continue_param}"), deadline)?;
-            objects.extend(page.items.unwrap_or_default());
+            page.items.into_iter().flatten().for_each(&mut on_object);
             continue_token = page.metadata.continue_.unwrap_or_default();
             if continue_token.is_empty() {
-                return Ok(objects);
+                return Ok(());
             }
         }
         Err(http_client::Error::InvalidBody("a list without end".to_owned()).into())

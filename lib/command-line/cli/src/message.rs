@@ -99,8 +99,25 @@ fn log(level: &str, message: &str, hint: Option<&str>) {
             lines.push_str(&format!("hint: {}\n", to_single_line(&hint)));
         }
     }
+    if is_journal() {
+        let priority = match level {
+            "error" => 3,
+            "warning" => 4,
+            _ => 6,
+        };
+        lines = lines.lines().flat_map(|line| [format!("<{priority}>{line}"), "\n".to_owned()]).collect();
+    }
     // If standard error is closed, there is nowhere to report that.
     let _ = InterruptibleWriter::new(std::io::stderr().lock()).write_all(lines.as_bytes());
+}
+
+/// Whether standard error goes to systemd's journal, which takes a line's priority from a prefix. Children inherit the variable,
+/// so it names the device and the inode of that stream.
+fn is_journal() -> bool {
+    std::env::var("JOURNAL_STREAM").is_ok_and(|stream| {
+        nix::sys::stat::fstat(std::io::stderr())
+            .is_ok_and(|file| stream == format!("{}:{}", file.st_dev, file.st_ino))
+    })
 }
 
 /// Removes the content of private keys in PEM. A message has one if the key was given in place of its path, or if

@@ -60,7 +60,7 @@ macro_rules! whole_values {
 whole_values!(bool, u8, u16, u32, String, IpAddr, Ipv4Addr, Ipv6Addr, cidr::Cidr, Map<String, Value>);
 whole_values!(crate::Encap, crate::Failover, crate::Swap, crate::CheckMode, crate::Role, crate::BmcKind);
 whole_values!(crate::Taint, crate::PortRange, crate::Selinux, crate::KubeletCertificates, crate::PodSecurity);
-whole_values!(crate::AuditLevel, crate::EncryptionProvider);
+whole_values!(crate::alerting::WebhookFormat, crate::AuditLevel, crate::EncryptionProvider);
 
 impl<T: Keys> Keys for Option<T> {
     const IS_COLLECTION: bool = T::IS_COLLECTION;

@@ -4,6 +4,7 @@
 //! default is filled in. An invalid document yields all of its [`Problem`]s at once, each with its position.
 //! A [`Selector`] filters hosts, and [`changes`] compares two documents. The format is described in bareplane-platform(5).
 
+pub mod alerting;
 mod catalog;
 mod changes;
 mod check;

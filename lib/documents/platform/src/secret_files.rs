@@ -17,7 +17,16 @@ impl SecretFiles for Platform {
         references.extend(self.tls.as_mut().map(|tls| &mut tls.key));
         if let Some(monitoring) = &mut self.monitoring {
             references.push(&mut monitoring.psk);
-            references.extend(monitoring.notify.as_mut().and_then(|notify| notify.webhook.as_mut()));
+            if let Some(notify) = &mut monitoring.notify {
+                references.extend(notify.webhook.iter_mut().chain(&mut notify.routing_key));
+                references.extend(
+                    notify
+                        .routes
+                        .iter_mut()
+                        .flat_map(|route| route.webhook.iter_mut().chain(&mut route.routing_key)),
+                );
+                references.extend(notify.heartbeat.as_mut().and_then(|heartbeat| heartbeat.webhook.as_mut()));
+            }
         }
         references.into_iter().for_each(|reference| SecretRef::map_path_in(reference, locate));
         for addon in &mut self.addons {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::alerting::{Heartbeat, Route, WebhookFormat};
 use crate::changes::classes;
 
 pub(crate) const LOGIN_NAMES: [&str; 14] = [
@@ -94,9 +95,27 @@ pub struct Notify {
     /// The location of a URL that gets a POST with JSON: `env:NAME` or `file:PATH`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub webhook: Option<String>,
+    /// The form of its body; absent for Bareplane's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub webhook_format: Option<WebhookFormat>,
+    /// The location of the key of a service in `PagerDuty`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routing_key: Option<String>,
+    /// Other recipients for some problems.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route>,
+    /// The times at which warnings are raised, such as `mon-fri 08:00-18:00 Europe/Berlin`; absent for all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub working_hours: Option<String>,
+    /// The interval at which a failure is sent again until somebody acknowledges it; absent to send it once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<String>,
+    /// A message that keeps passing through Zabbix, so that its absence can be reported; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heartbeat: Option<Heartbeat>,
 }
 
-classes!(Notify { AtOnce: mail, webhook; });
+classes!(Notify { AtOnce: mail, webhook, webhook_format, routing_key, routes, working_hours, repeat, heartbeat; });
 
 /// Mail from the Zabbix server, which logs in with `logins.mail` if that is given.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -149,7 +149,11 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         {
             return Level::from_letter(first);
         }
+        if word == "PHP" {
+            return php_level(header[end..].trim_start());
+        }
         let is_set_off = before.last() == Some(&b'[') && after.trim_ascii_start().starts_with(b"]")
+            || has_time && before.last() == Some(&b'<') && after.starts_with(b">")
             || is_header && [&b"\t"[..], b"  ", b"|", b" |", b" - "].iter().any(|gap| after.starts_with(gap));
         let name = word.split([':', '/', ',']).next().unwrap_or_default();
         let is_label = word.len() == name.len() + 1 && word.ends_with(':') && (has_time || start == 0);
@@ -158,7 +162,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             if is_capitals(name) || is_label || is_set_off && name == word {
                 return Some(level);
             }
-        } else if word == "fail:" && is_label || word == "Note" && is_set_off {
+        } else if word == "fail:" && is_label || word == "Note" && is_set_off || word == "LOG" && has_time {
             return Level::from_field(name);
         }
         // `production.ERROR:`, `root:ERROR:text`
@@ -177,6 +181,15 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         }
     }
     None
+}
+
+/// Reads what follows `PHP` in a line such as `PHP Fatal error:  Uncaught …`.
+fn php_level(text: &str) -> Option<Level> {
+    match text.split_once(':')?.0 {
+        "Fatal error" | "Parse error" | "Recoverable fatal error" => Some(Level::Critical),
+        "Deprecated" | "Strict Standards" => Some(Level::Notice),
+        word => Level::from_word(word),
+    }
 }
 
 fn is_capitals(word: &str) -> bool {

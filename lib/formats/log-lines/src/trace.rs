@@ -1,4 +1,4 @@
-//! Detects continuation lines: stack traces of Java, Python, Go, .NET, Ruby and Node, and any indented line.
+//! Detects continuation lines: stack traces of Java, Python, Go, .NET, Ruby, PHP and Node, and any indented line.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,8 @@ pub(crate) enum Trace {
     /// After Node's caret, or its unindented line of source.
     Thrown,
     Ruby,
+    /// A PHP trace, whose frames are numbered and not indented.
+    Php,
     /// Among the frames of any other trace, or after its end.
     Frames,
 }
@@ -130,7 +132,9 @@ impl Trace {
             Some(b'}' | b']' | b')') if line.bytes().all(|byte| b"}]);, ".contains(&byte)) => {
                 (Continuation::Layout, self)
             }
-            Some(b'0'..=b'9' | b'{' | b'[' | b'<') if self == Self::None => (Continuation::No, self),
+            Some(b'0'..=b'9' | b'{' | b'[' | b'<') if self == Self::None && line != "[stacktrace]" => {
+                (Continuation::No, self)
+            }
             Some(_) => self.next_unindented(line, is_routine, is_severe),
         }
     }
@@ -141,7 +145,7 @@ impl Trace {
             || text.ends_with('\'') && is_ruby_location(text);
         match self {
             Self::Source => (Continuation::Trace, Self::Thrown),
-            Self::Python | Self::Go | Self::Ruby => (Continuation::Trace, self),
+            Self::Python | Self::Go | Self::Ruby | Self::Php => (Continuation::Trace, self),
             _ if is_frame => (Continuation::Trace, Self::Frames),
             Self::None if text.starts_with("+ Exception Group Traceback") => {
                 (Continuation::Trace, Self::Frames)
@@ -156,6 +160,9 @@ impl Trace {
         let started = Self::detect(line);
         let is_inner = starts_with_any(line, &INNER_PREFIXES);
         let continued = match (self, started) {
+            (_, _) if ["Stack trace:", "[stacktrace]"].contains(&line.trim_end()) => Self::Php,
+            (Self::Php, _) if is_php_line(line) => self,
+            (Self::Php, _) => return (Continuation::No, self),
             (Self::Go, _) if starts_with_any(line, &GO_PREFIXES) || is_go_function(line) => self,
             (_, Self::Go) if is_goroutine(line) => started,
             (Self::Thrown, _) if line.bytes().all(|byte| byte == b'^') => self,
@@ -200,6 +207,12 @@ fn starts_with_any(line: &str, prefixes: &[&str]) -> bool {
     prefixes
         .iter()
         .any(|prefix| line.as_bytes().first() == prefix.as_bytes().first() && line.starts_with(prefix))
+}
+
+/// `#0 /app/index.php(3): pay()`, the header of a chained exception, or the end of Monolog's context.
+fn is_php_line(line: &str) -> bool {
+    line.strip_prefix('#').is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()))
+        || starts_with_any(line, &["Next ", "[previous exception] ", "\"}"])
 }
 
 /// `goroutine 1 [running]:`

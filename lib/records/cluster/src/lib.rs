@@ -5,6 +5,7 @@
 //! the descriptions in the JSON Schemas.
 
 mod access;
+pub mod alarms;
 mod applied;
 mod calico;
 mod certificate;

@@ -7,4 +7,4 @@ mod command;
 mod status;
 
 pub use command::{CommandEntry, CommandKind, install_hint};
-pub use status::{AreaStatus, HistoryEntry};
+pub use status::{AreaStatus, HistoryEntry, ProbeResult};

@@ -39,3 +39,18 @@ pub struct HistoryEntry {
     /// The shell command that reverts the change; null if there is none, or it is not in effect.
     pub undo: Option<String>,
 }
+
+/// The result of one check on a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "probe")]
+pub struct ProbeResult {
+    /// The name of the check.
+    pub check: String,
+    /// Its exit status; null if it had not ended within the time limit.
+    pub status: Option<i32>,
+    /// What it has found: the records of the command that it runs, or facts about the host.
+    pub records: Vec<serde_json::Value>,
+    /// The messages of that command.
+    pub messages: Vec<String>,
+}

@@ -78,7 +78,7 @@ pub(crate) fn failure(check: &'static str, target: &str, why: impl Into<String>)
 
 /// Returns the finding for a component that did not respond, so that nothing is known of it.
 pub(crate) fn no_response(target: &str, why: String) -> Finding {
-    Finding { status: Status::Unknown, ..warning("component", target, why) }
+    Finding { status: Status::Unknown, ..warning(cluster_records::alarms::COMPONENT.check, target, why) }
 }
 
 /// Whether the host should be a node. An etcd-only host does not register a kubelet.

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use cli::Context;
+use cluster_records::alarms::Origin;
 use kubernetes::{Client, Node};
 use records::Finding;
 
@@ -54,7 +55,13 @@ pub(crate) fn check(client: &Client, rates: &mut Rates, deadline: Instant) -> cl
         let target = format!("kubelet on {}", node.metadata.name);
         let (rates, findings) = &mut *shared.lock().unwrap_or_else(PoisonError::into_inner);
         match page {
-            Ok(page) => findings.extend([rates.judge(&target, &page, RULES), check_volumes(&page)].concat()),
+            Ok(page) => {
+                let reference = Some(Origin::Kubelet(&node.metadata.name).to_reference());
+                let own = [rates.judge(&target, &page, RULES), check_volumes(&page)].concat();
+                findings.extend(
+                    own.into_iter().map(|finding| Finding { reference: reference.clone(), ..finding }),
+                );
+            }
             Err(error) => {
                 findings
                     .push(no_response(&target, format!("it does not respond to the API server: {error}")));
@@ -69,7 +76,7 @@ pub(crate) fn check(client: &Client, rates: &mut Rates, deadline: Instant) -> cl
     let (_, mut findings) = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
     findings.sort_by_key(|finding| (finding.target.clone(), finding.check.clone()));
     // Several nodes may have the same volume.
-    findings.dedup();
+    findings.dedup_by(|later, first| (&later.target, &later.why) == (&first.target, &first.why));
     Ok(findings)
 }
 
@@ -85,11 +92,16 @@ fn check_volumes(page: &str) -> Vec<Finding> {
             .collect()
     };
     let mut findings = Vec::new();
-    for (kind, free, total) in
-        [("space", "available_bytes", "capacity_bytes"), ("inodes", "inodes_free", "inodes")]
-    {
-        let free = by_claim(free);
-        for (claim, total) in by_claim(total).into_iter().filter(|(_, total)| *total > 0.0) {
+    for (kind, [free, used, total]) in [
+        ("space", ["available_bytes", "used_bytes", "capacity_bytes"]),
+        ("inodes", ["inodes_free", "inodes_used", "inodes"]),
+    ] {
+        let (free, used) = (by_claim(free), by_claim(used));
+        // The kubelet reports zero for what a driver leaves out, as for a block device.
+        let has_figures =
+            |claim: &String, total: f64| total > 0.0 && used.get(claim).is_none_or(|used| *used > 0.0);
+        for (claim, total) in by_claim(total).into_iter().filter(|(claim, total)| has_figures(claim, *total))
+        {
             let percent = free.get(&claim).map_or(0.0, |free| 100.0 * (1.0 - free / total));
             let report = if percent >= FULL_PERCENT { failure } else { warning };
             findings.extend(

@@ -27,7 +27,7 @@
 //! $ cluster-verify run --objects cluster.json --checks nodes,addresses platform.yaml >findings || echo "status $?"
 //! status 1
 //! $ grep -v '"status":"pass"' findings
-//! {"record":"finding","tool":"cluster-verify","target":"w2","check":"node-ready","status":"fail",[..]"current":"NodeStatusUnknown: Kubelet stopped posting node status.","want":"ready",[..]
+//! {"record":"finding","tool":"cluster-verify","target":"w2","check":alarms::NODE_READY.check,"status":"fail",[..]"current":"NodeStatusUnknown: Kubelet stopped posting node status.","want":"ready",[..]
 //! {"record":"finding","tool":"cluster-verify","target":"w1","check":"node-address","status":"fail",[..]"current":"10.77.0.131","want":"10.77.0.31",[..]
 //! ```
 //!
@@ -58,12 +58,24 @@
 //!   more pods of a `StatefulSet` or of Kafka on one node, a local volume, or a node whose
 //!   pods fit nowhere else by their CPU and memory requests, node selectors and tolerations
 //! - workloads: only with `--checks`; the scheduler and the controller manager have a
-//!   leader. Reports pods that crash or are not ready, under their workload's name; jobs
-//!   that failed or have run for twelve hours; volumes, claims, autoscalers, disruption
-//!   budgets, quotas and aggregated APIs in trouble. Notes the claims without the annotation
-//!   `bareplane/backup`
+//!   leader. Reports workloads, jobs and Argo CD's applications, as described below; and
+//!   volumes, claims, autoscalers, disruption budgets, quotas and aggregated APIs in trouble.
+//!   Notes the claims without the annotation `bareplane/backup`
 //! - kubelets: only with `--checks`; each answers the API server. A volume warns from 85 %
-//!   of its space or inodes, and fails from 97 %
+//!   of its space or inodes, and fails from 97 %, unless it is a block device or read-only
+//!
+//! # Workloads
+//! Pods are reported under the name of their owner, whatever its kind. The severity is high if none of them serves, and
+//! medium otherwise. It is `info` while the problem may be an ordinary start or rollout, and no alarm is raised then.
+//!
+//! - no pod serves: after 150 seconds; after ten minutes if a new workload is only slow to start
+//! - a pod is not ready, is missing, or does not end: after ten minutes
+//! - a container crashes: from its fifth restart, or once its pod is 150 seconds old; so does one that is killed again
+//!   after up to half an hour of running
+//! - a job has failed, gets no pod for ten minutes, or runs for twelve hours
+//! - a cron job's last run has failed, or it has had no start or no success for two of its periods; not while it is suspended
+//!
+//! `ref` names the cause if it is a node that is not ready, or a registry: `node/NAME`, `registry/HOST`.
 //!
 //! # Rates
 //!
@@ -312,12 +324,18 @@ impl RunArgs {
         if groups.contains(&CheckGroup::Redundancy) {
             findings.extend(redundancy::check(&client, platform, Instant::now() + *self.timeout)?);
         }
+        let mut read_only_claims = std::collections::BTreeSet::new();
         if groups.contains(&CheckGroup::Workloads) {
-            findings.extend(workloads::check(&client, Instant::now() + *self.timeout));
+            let verdict = workloads::check(&client, *self.timeout);
+            findings.extend(verdict.findings);
+            read_only_claims = verdict.read_only_claims;
         }
         if groups.contains(&CheckGroup::Kubelets) {
             let mut rates = rates::Rates::load(&self.state);
             findings.extend(kubelets::check(&client, &mut rates, Instant::now() + *self.timeout / 2)?);
+            findings.retain(|finding| {
+                finding.check != "volume-full" || !read_only_claims.contains(&finding.target)
+            });
             rates.save(&self.state);
         }
         if groups.contains(&CheckGroup::Traffic) {

@@ -15,11 +15,14 @@ pub(crate) const BMC_SECRET: &str = "/etc/bareplane/agents/bmc-secret";
 pub(crate) const BMC_CA: &str = "/etc/bareplane/agents/bmc-ca.crt";
 pub(crate) const BMC_LIMITS: &str = "/etc/bareplane/agents/bmc-limits.yaml";
 pub(crate) const URLS_CA: &str = "/etc/bareplane/agents/urls-ca.crt";
-/// The password of the mail server, the webhook's URL, and their CA, for the alarm about Zabbix itself.
-pub(crate) const NOTIFY_FILES: [&str; 3] = [
+/// For the alarm about Zabbix itself: the password of the mail server, the webhook's URL, their CA, the webhook's key, and
+/// the CA of Zabbix's API.
+pub(crate) const NOTIFY_FILES: [&str; 5] = [
     "/etc/bareplane/agents/notify-mail-secret",
     "/etc/bareplane/agents/notify-webhook",
     "/etc/bareplane/agents/notify-ca.crt",
+    "/etc/bareplane/agents/notify-routing-key",
+    "/etc/bareplane/agents/notify-zabbix-ca.crt",
 ];
 pub(crate) const BACKUP_SECRET: &str = "/etc/bareplane/agents/backup-secret";
 pub(crate) const BACKUP_CA: &str = "/etc/bareplane/agents/backup-ca.crt";
@@ -64,6 +67,8 @@ impl<'a> Sources<'a> {
                     secret(login),
                     notify.webhook.clone().map(Origin::Secret),
                     ca(login).or_else(|| ca(platform.logins.get("zabbix"))),
+                    notify.routing_key.clone().map(Origin::Secret),
+                    ca(platform.logins.get("zabbix")),
                 ];
                 origins.extend(
                     NOTIFY_FILES

@@ -74,12 +74,23 @@
 //! `notify apply --platform FILE` creates an action, a user without access to the frontend, its group and its media
 //! types, all named `Bareplane CLUSTER (zbx-sync)`. It needs a super administrator. The action sends the start and the
 //! end of each problem of the group `Bareplane/CLUSTER` from the severity warning, except the Linux template's notices
-//! that a host has restarted, is away or has new packages. Without `monitoring.notify`, it deletes these objects. It
-//! changes no others, and has no undo. Disable none of them: for a pause, use a maintenance period.
+//! that a host has restarted, is away or has new packages. Each route, and the heartbeat, has such objects of its own,
+//! whose names start alike; with routes or `repeat`, each level has its own action. Those that the document no longer needs
+//! are deleted. It changes no others, and has no undo. Disable none of them: for a pause, use `silence`.
 //!
 //! `check`, `plan` and `apply` warn if no enabled action for the group runs a command, or reaches a user with enabled
 //! media. An action's other conditions and the users' permissions are not judged. `notify test` raises a problem on
 //! the host `cluster NAME` through the server's port for values, waits for its messages, and ends it.
+//!
+//! # Silences
+//! `silence` holds back the messages about one object, from the next full minute on. Its problems stay visible in Zabbix, and
+//! those that are still open at its end are sent then. It prints all silences, as `notify check` and `bareplane status` do.
+//! A problem that stands for workloads of several namespaces is not silenced with one of them.
+//!
+//! ```sh
+//! zbx-sync silence shop/deployment/api --for 2h --reason 'migrating its database' --platform platform.yaml
+//! zbx-sync silence shop/deployment/api --end --platform platform.yaml
+//! ```
 //!
 //! # Exit status
 //! 0 everything is in line with the records, or was changed; 1 changes pending (`check`, `plan`), findings,
@@ -141,6 +152,8 @@ enum Command {
     Hosts(Box<ObjectCommand<SyncOptions>>),
     /// Set up, check or test the messages of `monitoring.notify`
     Notify(Box<notify::NotifyArgs>),
+    /// Send no messages about an object for a time
+    Silence(Box<notify::silence::SilenceArgs>),
 }
 
 /// Options for the Zabbix API and for the desired hosts.
@@ -244,6 +257,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Hosts(command) => sync_hosts(command, out),
         Command::Notify(options) => notify::run(options, out),
+        Command::Silence(options) => notify::silence::run(options, out),
     }
 }
 

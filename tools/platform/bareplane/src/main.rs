@@ -46,15 +46,17 @@
 //! # Status
 //! `status` prints a line for each area, and then the findings, worst first and causes before their effects, each
 //! with the next command to run.
-//! It changes nothing. It logs in to each host once, as root or with sudo, and runs the commands that
-//! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout`, fails to run, or
+//! It changes nothing. It logs in to each host once, as root or with sudo, and runs `bareplane probe`, which
+//! cluster-up(1) has copied there. A host without it gets a script with the checks of release 0.2.0. All checks run in parallel. One that has not ended by `--timeout`, fails to run, or
 //! prints what cannot be read is `unknown`, and the status is 1. It is only a warning if a host's commands are too old to
 //! have the check, or if Zabbix's login is not on this machine. An area that the document does not have is shown as not
 //! checked too, but affects no status. The logins use `--fast-kex` of ssh-fan(1); to
 //! insist on sntrup761, make it the only entry of `KexAlgorithms`.
 //!
 //! - `hosts`: each one accepts the login, and the cluster is built. A disk warns from 85 % of its space or inodes, and fails from 98 %.
-//!   No roll has stopped half way, and no operation has waited for 45 minutes.
+//!   No roll has stopped half way, and no operation has waited for 45 minutes. It warns of a degraded software RAID array or
+//!   bond, a conntrack table that is 90 % full, and of a reboot or, with `monitoring`, apt's security updates that have been
+//!   pending for two weeks.
 //! - `balancers`: haproxy and keepalived run and reach all their servers; one balancer holds each address.
 //! - `etcd`: the checks of etcd-check(1); the backup timer works, and a daily backup and its off-site copy are
 //!   at most two days old.
@@ -64,11 +66,11 @@
 //! - `hardware`: the poller's last readings are at most five minutes old, and within their limits. Without
 //!   `monitoring`, the BMCs are read directly if the document has their login.
 //! - `monitoring`: the agents run, and Zabbix has accepted each host's checks in the last five minutes. It
-//!   warns if Zabbix has no recipient.
+//!   warns if Zabbix has no recipient, and notes each silence.
 //! - `logs`: the shippers run, and Elasticsearch has a heartbeat of each host from the last five minutes.
 //! - `kafka`: no consumer group has lost messages, or exceeds the limits of a `--pipeline`.
-//! - `rollouts`: deployments, stateful sets and daemon sets have their pods, the last run of each cron job has
-//!   succeeded, and Argo CD's applications are healthy; the check workloads of cluster-verify(1).
+//! - `rollouts`: workloads have their pods, cron jobs succeed, and Argo CD's applications are healthy; the check workloads
+//!   of cluster-verify(1). A finding with the severity `info` is too young for an alarm.
 //! - `urls`: those of `monitoring.urls` respond to a control plane, and their certificates stay valid.
 //! - `pipelines`: on hosts with the units of dag-render(1), no step has failed, is stopped or keeps restarting.
 //!
@@ -86,7 +88,8 @@
 //! of the whole cluster, to the Zabbix host `cluster NAME`. The hosts have no login to Kafka, and none that may search
 //! the logs; they check that the log servers respond instead. The status is 0 if Zabbix has the result, else 3.
 //!
-//! If Zabbix fails in three runs in a row, that control plane itself tells the recipients of `monitoring.notify`, and
+//! It counts in /run how long each problem has lasted, and sends only those that are due. If Zabbix refuses three runs in a
+//! row, says that it has no database, or has sent no heartbeat for four minutes, that control plane itself tells the recipients of `monitoring.notify`, and
 //! again when Zabbix is back. bareplane-alarms(7) explains each alarm.
 //!
 //! # History
@@ -147,6 +150,8 @@ enum Command {
     Status(status::StatusArgs),
     /// Check this host, and send its problems to Zabbix; for the timer of `monitoring`
     Monitor(status::monitor::MonitorArgs),
+    /// Run the checks of this host, and print their results; for `status`
+    Probe(status::host::ProbeArgs),
     /// List what was applied, where and when
     History(history::HistoryArgs),
     #[command(external_subcommand)]
@@ -200,6 +205,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Some(Command::Init(options)) => init::run(options, out),
         Some(Command::Status(options)) => status::run(options, args.format.unwrap_or(by_terminal), out),
         Some(Command::Monitor(options)) => status::monitor::run(options, out),
+        Some(Command::Probe(options)) => status::host::run(options, out),
         Some(Command::History(options)) => history::run(options, is_text(by_terminal)?, out),
         Some(Command::Other(argv)) => {
             // The parser has replaced typographic dashes, which the other command's data must keep.

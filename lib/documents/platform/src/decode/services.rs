@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 
 use yaml::{Field, Value};
 
+use crate::alerting::{AREAS, Heartbeat, Route, WebhookFormat, WorkingHours};
 use crate::model::{Endpoints, Zabbix};
 use crate::services::{
     Addon, ImageUpdates, LOGIN_NAMES, Logging, Login, Logins, Mail, Monitoring, Notify, WatchedImage,
@@ -109,12 +110,82 @@ fn decode_notify(field: &Field) -> Option<Notify> {
     let notify = Notify {
         mail: keys.optional("mail", decode_mail),
         webhook: keys.optional("webhook", rules::secret_reference),
+        webhook_format: keys.optional("webhook_format", decode_webhook_format),
+        routing_key: keys.optional("routing_key", rules::secret_reference),
+        routes: keys.optional_or("routes", Vec::new(), |f| f.list(decode_route)),
+        working_hours: keys.optional("working_hours", |f| {
+            checked_text(
+                f,
+                |text| WorkingHours::parse(text).is_some(),
+                "days and hours such as mon-fri 08:00-18:00 Europe/Berlin",
+            )
+        }),
+        repeat: keys.optional("repeat", |f| {
+            // These are Zabbix's limits for a step of an escalation.
+            let is_valid = |text: &str| {
+                values::parse_duration(text).is_some_and(|time| (60..=604_800).contains(&time.as_secs()))
+            };
+            checked_text(f, is_valid, "a duration from 1m to 7d")
+        }),
+        heartbeat: keys.optional("heartbeat", |f| {
+            let mut keys = f.mapping()?;
+            let heartbeat = Heartbeat { webhook: keys.optional("webhook", rules::secret_reference) };
+            keys.finish();
+            Some(heartbeat)
+        }),
     };
     keys.finish();
+    check_webhook(field, notify.webhook_format);
+    for (index, route) in notify.routes.iter().enumerate() {
+        if notify.routes[..index].iter().any(|other| other.name == route.name) {
+            field.report(format!("two routes are named {}", route.name));
+        } else if !route.to.is_empty() && field.value().to_json()["mail"].is_null() {
+            field.report(format!("the route {} sends mail, which needs the key mail", route.name));
+        }
+    }
     if ["mail", "webhook"].iter().all(|key| field.value().to_json()[key].is_null()) {
         field.report("expected mail, webhook or both");
     }
     Some(notify)
+}
+
+fn decode_webhook_format(field: &Field) -> Option<WebhookFormat> {
+    use WebhookFormat::{Alertmanager, Pagerduty, Slack, Teams};
+    field.one_of(&[
+        ("slack", Slack),
+        ("teams", Teams),
+        ("pagerduty", Pagerduty),
+        ("alertmanager", Alertmanager),
+    ])
+}
+
+fn check_webhook(field: &Field, format: Option<WebhookFormat>) {
+    let has = |key: &str| !field.value().to_json()[key].is_null();
+    if format.is_some() && !has("webhook") {
+        field.report("webhook_format needs webhook");
+    } else if has("routing_key") != (format == Some(WebhookFormat::Pagerduty)) {
+        field.report("give both webhook_format: pagerduty and routing_key, or neither");
+    }
+}
+
+fn decode_route(field: &Field) -> Option<Route> {
+    let mut keys = field.mapping()?;
+    let route = Route {
+        name: keys.required("name", rules::dns_label).unwrap_or_default(),
+        namespaces: keys.optional_or("namespaces", Vec::new(), |f| f.list(rules::dns_label)),
+        areas: keys.optional_or("areas", Vec::new(), |f| f.list(|f| word(f, &AREAS))),
+        level: keys.optional("level", |f| word(f, &["critical", "warning"])),
+        to: keys.optional_or("to", Vec::new(), |f| f.list(mail_address)),
+        webhook: keys.optional("webhook", rules::secret_reference),
+        webhook_format: keys.optional("webhook_format", decode_webhook_format),
+        routing_key: keys.optional("routing_key", rules::secret_reference),
+    };
+    keys.finish();
+    check_webhook(field, route.webhook_format);
+    if route.to.is_empty() && route.webhook.is_none() {
+        field.report("expected to, webhook or both");
+    }
+    Some(route)
 }
 
 fn decode_mail(field: &Field) -> Option<Mail> {

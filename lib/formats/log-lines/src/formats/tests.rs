@@ -189,3 +189,21 @@ fn what_a_search_server_would_refuse_stays_as_text() {
         &json!({"app": {"msg": "m", "a": "1"}, "event.original": "msg=m a=1 a=2"}),
     );
 }
+
+#[test]
+fn pgbouncer_and_clickhouse_have_levels() {
+    for (level, line) in [
+        ("info", "2026-01-31 12:00:00.456 UTC [41] LOG C-0x55: shop/ada@10.0.0.7:512 login attempt: db=shop"),
+        (
+            "warning",
+            "2026-01-31 12:00:00.456 UTC [41] WARNING C-0x55: shop/ada@10.0.0.7:512 pooler error: no such user",
+        ),
+        (
+            "error",
+            "2026.01.31 12:00:00.456789 [ 41 ] {5f0c-4e} <Error> executeQuery: Code: 60. DB::Exception: no table",
+        ),
+        ("info", "2026.01.31 12:00:00.456789 [ 1 ] {} <Information> Application: Ready for connections."),
+    ] {
+        assert_fields(line, &json!({"level": level}));
+    }
+}

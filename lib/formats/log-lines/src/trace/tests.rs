@@ -64,3 +64,22 @@ fn does_not_join_lines_that_only_resemble_a_trace() {
     assert_eq!(events(text).len(), 10);
     assert_eq!(events("{\n  \"a\": 1\n}\n{").len(), 2);
 }
+
+#[test]
+fn a_php_trace_is_one_event() {
+    for (trace, level) in [
+        (
+            "[31-Jan-2026 12:00:00 UTC] PHP Fatal error:  Uncaught Exception: a in /s.php:2\nStack trace:\n#0 /s.php(3): pay()\n#1 {main}\n\n\
+             Next LogicException: b in /s.php:3\nStack trace:\n#0 {main}\n  thrown in /s.php on line 3",
+            "critical",
+        ),
+        (
+            "[2026-01-31 12:00:00] shop.ERROR: a {\"exception\":\"[object] (Exception(code: 0): a at /s.php:2)\n[stacktrace]\n#0 {main}\n\"} ",
+            "error",
+        ),
+    ] {
+        let found = events(&format!("{trace}\n[31-Jan-2026 12:00:01 UTC] PHP Warning:  no key"));
+        assert_eq!(found.iter().map(|event| event.1.as_str()).collect::<Vec<_>>(), [level, "warning"]);
+        assert_eq!(found[0].0.trim_end(), trace.trim_end());
+    }
+}

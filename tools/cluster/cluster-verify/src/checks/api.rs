@@ -1,13 +1,17 @@
 //! Checks that each API server is ready.
 
+use cluster_records::alarms;
 use records::{Finding, Rule, Severity};
 
 use super::{comma_list, rule};
 use crate::snapshot::ApiServer;
 
-const API_READY_RULE: Rule =
-    rule("api-ready", Severity::High, "a balancer only sends clients to API servers that are ready")
-        .fix("see /var/log/containers/kube-apiserver-*.log on that host");
+const API_READY_RULE: Rule = rule(
+    alarms::API_READY.check,
+    Severity::High,
+    "a balancer only sends clients to API servers that are ready",
+)
+.fix("see /var/log/containers/kube-apiserver-*.log on that host");
 
 pub(super) fn check(servers: &[ApiServer]) -> Vec<Finding> {
     servers.iter().map(|server| check_ready(&API_READY_RULE, server)).collect()

@@ -1,6 +1,7 @@
 //! Checks that Calico runs on every node and is configured as in the platform document.
 
 use cidr::{Cidr, Family};
+use cluster_records::alarms;
 use kubernetes::{DaemonSet, IpPool, Node};
 use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
@@ -9,7 +10,7 @@ use super::{CLUSTER_TARGET, comma_list, node_hosts, rule};
 use crate::snapshot::Snapshot;
 
 const CALICO_READY_RULE: Rule =
-    rule("calico-ready", Severity::High, "without Calico, pods cannot reach pods on other nodes")
+    rule(alarms::CALICO_READY.check, Severity::High, "without Calico, pods cannot reach pods on other nodes")
         .fix("kubectl get pods -A -l k8s-app=calico-node -o wide");
 const POOL_CIDR_RULE: Rule = rule(
     "calico-pool",

@@ -1,5 +1,6 @@
 //! Checks the `CoreDNS` deployment, its service and its endpoints.
 
+use cluster_records::alarms;
 use std::net::IpAddr;
 
 use platform::Platform;
@@ -10,7 +11,7 @@ use crate::snapshot::Snapshot;
 
 const DNS_SERVICE_TARGET: &str = "kube-system/kube-dns";
 const COREDNS_READY_RULE: Rule =
-    rule("coredns-ready", Severity::High, "with one CoreDNS names fail whenever it moves")
+    rule(alarms::COREDNS_READY.check, Severity::High, "with one CoreDNS names fail whenever it moves")
         .fix("kubectl -n kube-system describe deployment coredns");
 const DNS_SERVICE_RULE: Rule = rule(
     "dns-service",

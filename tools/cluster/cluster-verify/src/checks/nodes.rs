@@ -1,5 +1,6 @@
 //! Checks that the nodes match the platform's hosts and are healthy.
 
+use cluster_records::alarms;
 use kubernetes::Node;
 use platform::{Host, Platform, Role};
 use records::{Finding, Rule, Severity, Status};
@@ -18,7 +19,7 @@ const EXTRA_NODE_RULE: Rule = rule(
     "a node missing in the platform is not monitored, upgraded or planned for",
 )
 .fix("add the host to the platform, or: node-replace, kubectl delete node");
-const NODE_READY_RULE: Rule = rule("node-ready", Severity::High, "pods run on ready nodes alone")
+const NODE_READY_RULE: Rule = rule(alarms::NODE_READY.check, Severity::High, "pods run on ready nodes alone")
     .fix("journalctl -u kubelet -u containerd on that host");
 const PRESSURE_RULE: Rule =
     rule("node-pressure", Severity::Medium, "under pressure, a node evicts pods and accepts no new ones");

@@ -1,44 +1,46 @@
 //! Judges objects by their own status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
 
-use kubernetes::{Condition, ObjectMeta, Quantity};
+use kubernetes::{Condition, Quantity};
 use records::{Finding, Severity};
 use serde::Deserialize;
 
+use super::model::{Object, condition};
 use crate::checks::{comma_list, failure, warning};
 
-const MAX_JOB_HOURS: u64 = 12;
-const BACKUP_ANNOTATION: &str = "bareplane/backup";
 const MAX_NAMED_CLAIMS: usize = 20;
 
-#[derive(Deserialize)]
-pub(super) struct Object<Status: Default> {
-    pub(super) metadata: ObjectMeta,
-    #[serde(default)]
-    status: Status,
-}
-
-pub(super) type Job = Object<Progress>;
-
 #[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct Progress {
-    conditions: Vec<Condition>,
-    start_time: String,
-    active: u32,
+#[serde(default)]
+pub(super) struct Conditions {
+    pub(super) conditions: Vec<Condition>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Runs {
-    last_successful_time: String,
+pub(super) struct Bounds {
+    min_replicas: Option<u32>,
+    max_replicas: Option<u32>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Phase {
+pub(super) struct Delivery {
+    health: Word,
+    sync: Word,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Word {
+    status: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Binding {
+    pub(super) access_modes: Vec<String>,
     phase: String,
     message: String,
 }
@@ -66,87 +68,22 @@ pub(super) struct Scaling {
     desired_replicas: u32,
 }
 
-pub(super) fn target(kind: &str, metadata: &ObjectMeta) -> String {
-    format!("{}/{kind}/{}", metadata.namespace, metadata.name).trim_start_matches('/').to_owned()
-}
-
-/// Returns the job's cron job, if it has one.
-pub(super) fn job_target(job: &Job) -> String {
-    let schedule = job.metadata.controller().filter(|owner| owner.kind == "CronJob");
-    schedule.map_or_else(
-        || target("job", &job.metadata),
-        |owner| format!("{}/cronjob/{}", job.metadata.namespace, owner.name),
-    )
-}
-
-fn condition<'a>(conditions: &'a [Condition], kind: &str, status: &str) -> Option<&'a Condition> {
-    conditions.iter().find(|condition| condition.kind == kind && condition.status == status)
-}
-
-/// Prefers a label to the job's name, since a cron job deletes a failed run when the next one fails.
-fn logs_command(job: &ObjectMeta) -> String {
-    const LABEL: &str = "app.kubernetes.io/name";
-    // A job has this label if it got its labels from its pods' template.
-    let has_pod_labels = job.labels.contains_key("batch.kubernetes.io/job-name");
-    let pods = match job.labels.get(LABEL) {
-        Some(name) if has_pod_labels => format!("--prefix -l {LABEL}={name}"),
-        _ => format!("job/{}", job.name),
-    };
-    format!("kubectl -n {} logs --tail 30 {pods}", job.namespace)
-}
-
-/// Of a cron job, only the last run that has ended counts. The job of a successful one may have been deleted.
-pub(super) fn check_jobs(jobs: &[Job], cron_jobs: &[Object<Runs>], now: SystemTime) -> Vec<Finding> {
-    let last_successes: BTreeMap<_, _> = cron_jobs
-        .iter()
-        .map(|cron| (target("cronjob", &cron.metadata), &cron.status.last_successful_time))
-        .collect();
-    let mut jobs: Vec<_> = jobs.iter().collect();
-    jobs.sort_by_key(|job| &job.status.start_time);
-    let (mut findings, mut last_failures) = (Vec::new(), BTreeMap::new());
-    for job in jobs {
-        let [failed, complete] =
-            ["Failed", "Complete"].map(|kind| condition(&job.status.conditions, kind, "True"));
-        let started_at = values::time::parse_system_time(&job.status.start_time).unwrap_or(now);
-        if failed.or(complete).is_some() {
-            let is_outdated =
-                last_successes.get(&job_target(job)).is_some_and(|time| **time > job.status.start_time);
-            last_failures.insert(job_target(job), failed.filter(|_| !is_outdated).map(|cause| (job, cause)));
-        } else if job.status.active > 0 && started_at + Duration::from_hours(MAX_JOB_HOURS) < now {
-            findings.push(warning(
-                "job-running",
-                &job_target(job),
-                format!("it has been running for more than {MAX_JOB_HOURS} hours"),
-            ));
-        }
-    }
-    let report = |(target, failed): (String, Option<(&Job, &Condition)>)| {
-        let (job, cause) = failed?;
-        let why = format!("it has failed: {:.300}", cause.message);
-        Some(Finding { fix: Some(logs_command(&job.metadata)), ..warning("job-failed", &target, why) })
-    };
-    findings.extend(last_failures.into_iter().filter_map(report));
-    findings
-}
-
-pub(super) fn check_volume(Object { metadata, status }: &Object<Phase>) -> Option<Finding> {
+pub(super) fn check_volume(Object { metadata, status, .. }: &Object<Binding>) -> Option<Finding> {
     match status.phase.as_str() {
-        "Failed" => Some(failure(
-            "volume",
-            &target("pv", metadata),
-            format!("it has failed: {:.300}", status.message),
-        )),
-        "Pending" => Some(warning("volume", &target("pv", metadata), "it is not available")),
+        "Failed" => {
+            Some(failure("volume", &metadata.target("pv"), format!("it has failed: {:.300}", status.message)))
+        }
+        "Pending" => Some(warning("volume", &metadata.target("pv"), "it is not available")),
         _ => None,
     }
 }
 
 /// A claim that no pod uses may be waiting for its first.
 pub(super) fn check_claim(
-    Object { metadata, status }: &Object<Phase>,
+    Object { metadata, status, .. }: &Object<Binding>,
     in_use: &BTreeSet<String>,
 ) -> Option<Finding> {
-    let target = target("pvc", metadata);
+    let target = metadata.target("pvc");
     match status.phase.as_str() {
         "Lost" => Some(failure("claim", &target, "it has lost its volume")),
         "Pending" if in_use.contains(&target) => Some(warning("claim", &target, "it gets no volume")),
@@ -155,9 +92,9 @@ pub(super) fn check_claim(
 }
 
 /// A backup of the cluster has the claims, but none of their data.
-pub(super) fn note_claims_without_backup(claims: &[Object<Phase>]) -> Option<Finding> {
-    let is_exposed = |claim: &&Object<Phase>| {
-        claim.status.phase == "Bound" && !claim.metadata.annotations.contains_key(BACKUP_ANNOTATION)
+pub(super) fn note_claims_without_backup(claims: &[Object<Binding>]) -> Option<Finding> {
+    let is_exposed = |claim: &&Object<Binding>| {
+        claim.status.phase == "Bound" && claim.metadata.annotations.backup.is_none()
     };
     let names: Vec<_> = claims
         .iter()
@@ -168,42 +105,62 @@ pub(super) fn note_claims_without_backup(claims: &[Object<Phase>]) -> Option<Fin
         format!("nothing is known to back up the data of {} of the {} claims", names.len(), claims.len());
     let mut finding = warning("claims-without-backup", "persistentvolumeclaims", why);
     finding.severity = Severity::Info;
-    finding.fix(format!("back them up, and say how in their annotation {BACKUP_ANNOTATION}"));
+    finding.fix("back them up, and say how in their annotation bareplane/backup");
     (!names.is_empty()).then(|| finding.with_current(comma_list(names.iter().take(MAX_NAMED_CLAIMS))))
 }
 
-pub(super) fn check_quota(Object { metadata, status }: &Object<Usage>) -> Option<Finding> {
+pub(super) fn check_quota(Object { metadata, status, .. }: &Object<Usage>) -> Option<Finding> {
     let exceeded =
         comma_list(status.hard.keys().filter(|name| status.used.get(*name) > status.hard.get(*name)));
     (!exceeded.is_empty())
-        .then(|| warning("quota", &target("quota", metadata), format!("it is exceeded for {exceeded}")))
+        .then(|| warning("quota", &metadata.target("quota"), format!("it is exceeded for {exceeded}")))
 }
 
-pub(super) fn check_autoscaler(Object { metadata, status }: &Object<Scaling>) -> Option<Finding> {
+pub(super) fn check_autoscaler(
+    Object { metadata, spec, status }: &Object<Scaling, Bounds>,
+) -> Option<Finding> {
     let Scaling { conditions, current_replicas, desired_replicas } = status;
     let failed =
         ["AbleToScale", "ScalingActive"].iter().find_map(|kind| condition(conditions, kind, "False"));
-    let why = match failed.or_else(|| condition(conditions, "ScalingLimited", "True")) {
-        Some(cause) if ["ScalingDisabled", "TooFewReplicas"].contains(&cause.reason.as_str()) => return None,
+    // It is also limited at its minimum, by the pace that `behavior` sets, and if it is pinned.
+    let is_at_maximum = |limit: &&Condition| {
+        limit.reason == "TooManyReplicas" && spec.max_replicas != spec.min_replicas.or(Some(1))
+    };
+    let why = match failed.or_else(|| condition(conditions, "ScalingLimited", "True").filter(is_at_maximum)) {
+        Some(cause) if cause.reason == "ScalingDisabled" => return None,
         Some(cause) => format!("it cannot scale: {:.300}", cause.message),
         None if current_replicas == desired_replicas => return None,
         None => format!("it wants {desired_replicas} replicas, and has {current_replicas}"),
     };
-    Some(warning("autoscaler", &target("hpa", metadata), why))
+    Some(warning("autoscaler", &metadata.target("hpa"), why))
 }
 
-pub(super) fn check_budget(Object { metadata, status }: &Object<Health>) -> Option<Finding> {
+pub(super) fn check_budget(Object { metadata, status, .. }: &Object<Health>) -> Option<Finding> {
     let Health { expected_pods, current_healthy, desired_healthy } = *status;
     let why = format!("it has {current_healthy} of {desired_healthy} healthy pods");
     (expected_pods > 0 && current_healthy < desired_healthy)
-        .then(|| warning("disruption-budget", &target("pdb", metadata), why))
+        .then(|| warning("disruption-budget", &metadata.target("pdb"), why))
 }
 
-pub(super) fn check_api_service(Object { metadata, status }: &Object<Progress>) -> Option<Finding> {
+pub(super) fn check_api_service(Object { metadata, status, .. }: &Object<Conditions>) -> Option<Finding> {
     let cause = condition(&status.conditions, "Available", "False")?;
     Some(warning(
         "aggregated-api",
-        &target("apiservice", metadata),
+        &metadata.target("apiservice"),
         format!("it is unavailable: {:.300}", cause.message),
+    ))
+}
+
+pub(super) fn check_application(Object { metadata, status, .. }: &Object<Delivery>) -> Option<Finding> {
+    let (health, sync) = (status.health.status.as_str(), status.sync.status.as_str());
+    let report = match (health, sync) {
+        ("Healthy" | "Suspended", "Synced") => return None,
+        ("Degraded" | "Missing", _) => failure,
+        _ => warning,
+    };
+    Some(report(
+        "application",
+        &format!("{}/{}", metadata.namespace, metadata.name),
+        format!("Argo CD reports health `{health}` and sync `{sync}`"),
     ))
 }

@@ -1,107 +1,330 @@
-//! Judges pods. Each workload gets the finding of its worst pod, so that a problem outlasts their replacement.
+//! Reduces pods to a summary for each workload, so that a problem outlasts their replacement.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use kubernetes::{ContainerStatus, Node, Pod};
+use cluster_records::alarms::{self, Origin};
+use kubernetes::Condition;
 use records::Finding;
+use serde::Deserialize;
 
-use super::objects::{Job, job_target, target};
+use super::model::{Clock, GRACE, OUTAGE_GRACE, Object};
 use crate::checks::{failure, warning};
 
 /// The reasons for waiting that are part of every start.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+const PULL_ERRORS: [&str; 3] = ["ErrImagePull", "ImagePullBackOff", "RegistryUnavailable"];
+/// The restarts of a new pod that waits for another, such as its database. The next ones take minutes each.
+const RESTARTS_OF_A_START: u32 = 4;
+/// A container that ends after such runs, again and again, is killed rather than unable to start.
+const RUNS_BETWEEN_KILLS: std::ops::Range<Duration> = Duration::from_mins(2)..Duration::from_mins(30);
 
-pub(super) fn claims_in_use(pods: &[Pod]) -> BTreeSet<String> {
-    let mut claims = BTreeSet::new();
-    for pod in pods {
-        let sources = pod.spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
-        claims.extend(sources.map(|source| format!("{}/pvc/{}", pod.metadata.namespace, source.claim_name)));
-    }
-    claims
+pub(super) type Pod = Object<Status, Spec>;
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Spec {
+    node_name: String,
+    restart_policy: Option<String>,
+    volumes: Vec<Volume>,
 }
 
-pub(super) fn check(pods: &[Pod], jobs: &[Job], nodes: &[Node]) -> Vec<Finding> {
-    // Such a node has its own finding.
-    let unready: BTreeSet<_> =
-        nodes.iter().filter(|node| !node.is_ready()).map(|node| &node.metadata.name).collect();
-    let schedules: BTreeMap<_, _> =
-        jobs.iter().map(|job| (target("job", &job.metadata), job_target(job))).collect();
-    let is_judged = |pod: &&Pod| {
-        pod.metadata.deletion_timestamp.is_none()
-            && !unready.contains(&pod.spec.node_name)
-            && !pod.metadata.labels.contains_key("bareplane-verify")
-    };
-    let judge = |pod| {
-        let owner = owner(pod);
-        check_pod(pod, schedules.get(&owner).unwrap_or(&owner))
-    };
-    let mut findings: Vec<_> = pods.iter().filter(is_judged).filter_map(judge).collect();
-    findings.sort_by_cached_key(|finding| (finding.target.clone(), !finding.is_failing()));
-    findings.dedup_by(|later, first| later.target == first.target);
-    findings
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Volume {
+    persistent_volume_claim: Option<kubernetes::ClaimSource>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Status {
+    phase: String,
+    conditions: Vec<Condition>,
+    init_container_statuses: Vec<Container>,
+    container_statuses: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Container {
+    name: String,
+    image: String,
+    restart_count: u32,
+    state: State,
+    last_state: State,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct State {
+    waiting: Option<Condition>,
+    terminated: Option<Termination>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Termination {
+    reason: String,
+    started_at: Option<String>,
+    finished_at: Option<String>,
+}
+
+impl Termination {
+    /// After a reboot of the node, the reason is unknown.
+    fn is_crash(&self) -> bool {
+        !["Completed", "Unknown"].contains(&self.reason.as_str())
+    }
+}
+
+/// What is wrong with a pod, the most telling first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Symptom {
+    Crashing,
+    /// It cannot pull its image, or lacks its configuration.
+    Blocked,
+    OnDeadNode,
+    Unschedulable,
+    /// It runs, but will be killed again.
+    Killed,
+    NotReady,
+    Terminating,
+    Failed,
+    /// It has crashed a moment ago.
+    Restarted,
+}
+
+#[derive(Clone)]
+pub(super) struct Trouble {
+    pub(super) symptom: Symptom,
+    pub(super) finding: Finding,
+    /// Whether it has lasted too long for an ordinary start, whatever the other pods do.
+    pub(super) is_lasting: bool,
+}
+
+/// The pods of one owner.
+#[derive(Clone, Default)]
+pub(super) struct Pods {
+    /// Those that have neither ended nor been deleted.
+    pub(super) total: u32,
+    pub(super) ready: u32,
+    /// Whether they are meant to end.
+    pub(super) is_batch: bool,
+    /// The longest time for which one has not been ready.
+    pub(super) unready_for: Option<Duration>,
+    /// The time since one was last created or became ready.
+    pub(super) idle_for: Option<Duration>,
+    pub(super) worst: Option<Trouble>,
+}
+
+pub(super) struct PodIndex {
+    clock: Clock,
+    /// The time for which each node has not been ready.
+    dead_nodes: BTreeMap<String, Duration>,
+    /// By the target of their owner.
+    pub(super) owners: BTreeMap<String, Pods>,
+    pub(super) claims_in_use: BTreeSet<String>,
 }
 
 fn owner(pod: &Pod) -> String {
-    let Some(owner) = pod.metadata.controller().filter(|_| !pod.is_mirror()) else {
-        return target("pod", &pod.metadata);
+    // The owner of a static pod is its node.
+    let Some(owner) = pod.metadata.controller().filter(|owner| owner.kind != "Node") else {
+        return pod.metadata.target("pod");
     };
-    let hash = pod.metadata.labels.get("pod-template-hash");
+    let hash = pod.metadata.labels.template_hash.as_ref();
     match hash.and_then(|hash| owner.name.strip_suffix(&format!("-{hash}"))) {
         Some(deployment) => format!("{}/deployment/{deployment}", pod.metadata.namespace),
         None => format!("{}/{}/{}", pod.metadata.namespace, owner.kind.to_lowercase(), owner.name),
     }
 }
 
-/// Between two restarts, a container is shown as ended for a part of the time.
-fn is_crashing(container: &ContainerStatus) -> bool {
-    container.state.waiting.as_ref().is_some_and(|waiting| waiting.reason == "CrashLoopBackOff")
-        || container.restart_count >= 2
-            && container
-                .state
-                .terminated
-                .as_ref()
-                .is_some_and(|end| !["Completed", "Unknown"].contains(&end.reason.as_str()))
+fn registry_of(image: &str) -> &str {
+    image
+        .split_once('/')
+        .map(|(host, _)| host)
+        .filter(|host| host.contains(['.', ':']))
+        .unwrap_or("docker.io")
 }
 
-fn check_pod(pod: &Pod, target: &str) -> Option<Finding> {
-    let (name, owner) = (&pod.metadata.name, pod.metadata.controller());
-    if pod.is_finished() {
-        return (pod.status.phase == "Failed" && owner.is_none())
-            .then(|| warning("pod-failed", target, "it has failed, and nothing replaces it"));
+impl PodIndex {
+    pub(super) fn new(clock: Clock, nodes: &[Object<super::objects::Conditions>]) -> Self {
+        let dead_for = |node: &Object<super::objects::Conditions>| {
+            let ready = node.status.conditions.iter().find(|condition| condition.kind == "Ready");
+            let age = ready.and_then(|ready| clock.age(&ready.changed_at)).unwrap_or_default();
+            ready.is_none_or(|ready| ready.status != "True").then(|| (node.metadata.name.clone(), age))
+        };
+        Self {
+            clock,
+            dead_nodes: nodes.iter().filter_map(dead_for).collect(),
+            owners: BTreeMap::new(),
+            claims_in_use: BTreeSet::new(),
+        }
     }
-    let containers = pod.status.init_container_statuses.iter().chain(&pod.status.container_statuses);
-    if let Some(container) = containers.clone().find(|container| is_crashing(container)) {
-        let why = format!(
-            "it is in a crash loop: {} of the pod {name} has restarted {} times",
-            container.name, container.restart_count
-        );
-        return Some(Finding {
-            fix: Some(format!(
-                "kubectl -n {} logs --previous {name} -c {}",
-                pod.metadata.namespace, container.name
-            )),
-            ..failure("crash-loop", target, why)
+
+    pub(super) fn dead_node_count(&self) -> usize {
+        self.dead_nodes.len()
+    }
+
+    pub(super) fn add(&mut self, pod: &Pod) {
+        let Object { metadata, spec, status } = pod;
+        if metadata.labels.traffic_check.is_some() {
+            return;
+        }
+        let claims = spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
+        self.claims_in_use
+            .extend(claims.map(|claim| format!("{}/pvc/{}", metadata.namespace, claim.claim_name)));
+        let is_batch = spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always")
+            || metadata.controller().is_some_and(|owner| owner.kind == "Job");
+        let (has_ended, is_deleted) =
+            (matches!(&*status.phase, "Succeeded" | "Failed"), metadata.deletion_timestamp.is_some());
+        // Such a task has reported its end to whoever started it.
+        if has_ended && is_batch && metadata.controller().is_none() && !is_deleted {
+            return;
+        }
+        let (target, age) = (owner(pod), self.clock.age(&metadata.creation_timestamp).unwrap_or_default());
+        let readiness = status.conditions.iter().find(|condition| condition.kind == "Ready");
+        let is_ready = readiness.is_some_and(|ready| ready.status == "True")
+            && !is_deleted
+            && !self.dead_nodes.contains_key(&spec.node_name);
+        let changed_for = match &metadata.deletion_timestamp {
+            // That is the end of its grace period.
+            Some(deadline) => {
+                Clock(self.clock.0 + Duration::from_secs(metadata.deletion_grace_period_seconds))
+                    .age(deadline)
+            }
+            None => self
+                .dead_nodes
+                .get(&spec.node_name)
+                .copied()
+                .or(readiness.and_then(|ready| self.clock.age(&ready.changed_at))),
+        };
+        let changed_for = changed_for.unwrap_or(age);
+        let trouble = self.trouble(pod, &target, [age, changed_for], is_batch).filter(|trouble| {
+            !has_ended || [Symptom::Failed, Symptom::Terminating].contains(&trouble.symptom)
         });
+        let pods = self.owners.entry(target).or_default();
+        pods.is_batch |= is_batch;
+        pods.total += u32::from(!has_ended && !is_deleted);
+        pods.ready += u32::from(is_ready);
+        let idle_for = if is_ready { changed_for.min(age) } else { age };
+        pods.idle_for = Some(pods.idle_for.map_or(idle_for, |other| other.min(idle_for)));
+        if !is_ready && !has_ended && (!is_deleted || changed_for < GRACE) {
+            pods.unready_for = pods.unready_for.max(Some(changed_for));
+        }
+        let rank = |trouble: &Trouble| (trouble.symptom, !trouble.is_lasting);
+        pods.worst = pods.worst.take().into_iter().chain(trouble).min_by_key(rank);
     }
-    let unmet = |kind: &str| {
-        pod.status.conditions.iter().find(|condition| condition.kind == kind && condition.status != "True")
-    };
-    let waiting = containers
-        .filter_map(|container| container.state.waiting.as_ref())
-        .find(|waiting| !STARTING.contains(&waiting.reason.as_str()));
-    let problem = match waiting.or_else(|| unmet("PodScheduled")) {
-        Some(cause) if cause.reason == "SchedulingGated" => return None,
-        Some(cause) => format!("cannot start: {}: {:.300}", cause.reason, cause.message),
-        None if pod.status.phase == "Pending" => "has not started".to_owned(),
-        None => unmet("Ready")
-            .filter(|_| owner.is_none_or(|owner| owner.kind != "Job"))
-            .map(|_| "is not ready".to_owned())?,
-    };
-    // Such a job neither fails nor lets the next run start.
-    let is_stuck_job = waiting.is_some() && owner.is_some_and(|owner| owner.kind == "Job");
-    Some(warning(
-        if is_stuck_job { "job-failed" } else { "pod-ready" },
-        target,
-        format!("the pod {name} {problem}"),
-    ))
+
+    fn trouble(
+        &self,
+        pod: &Pod,
+        target: &str,
+        [age, changed_for]: [Duration; 2],
+        is_batch: bool,
+    ) -> Option<Trouble> {
+        let Object { metadata, spec, status } = pod;
+        let name = &metadata.name;
+        let unready = |symptom, problem: &str, origin: Option<Origin>| {
+            let mut finding = warning(alarms::POD_READY.check, target, format!("the pod {name} {problem}"));
+            finding.reference = origin.map(Origin::to_reference);
+            Some(Trouble { symptom, finding, is_lasting: changed_for >= GRACE })
+        };
+        if self.dead_nodes.contains_key(&spec.node_name) {
+            return unready(
+                Symptom::OnDeadNode,
+                &format!("is on {}, which is not ready", spec.node_name),
+                Some(Origin::DeadNode(&spec.node_name)),
+            );
+        }
+        if let Some(overdue) = self.clock.age(&metadata.deletion_timestamp) {
+            let finding = warning(
+                alarms::POD_TERMINATING.check,
+                target,
+                format!("the pod {name} does not end; its kubelet or a finalizer holds it"),
+            );
+            return (overdue >= GRACE).then_some(Trouble {
+                symptom: Symptom::Terminating,
+                finding,
+                is_lasting: true,
+            });
+        }
+        if status.phase == "Failed" {
+            let finding = warning("pod-failed", target, "it has failed, and nothing replaces it");
+            return metadata.controller().is_none().then_some(Trouble {
+                symptom: Symptom::Failed,
+                finding,
+                is_lasting: true,
+            });
+        }
+        let containers = status.init_container_statuses.iter().chain(&status.container_statuses);
+        let restart = containers
+            .clone()
+            .filter_map(|container| self.restart(pod, container, target, age))
+            .min_by_key(|trouble| trouble.symptom);
+        let unmet = |kind: &str| {
+            status.conditions.iter().find(|condition| condition.kind == kind && condition.status != "True")
+        };
+        let waiting =
+            containers.filter_map(|container| Some((container.state.waiting.as_ref()?, &container.image)));
+        let cannot_start =
+            |cause: &Condition| format!("cannot start: {}: {:.300}", cause.reason, cause.message);
+        let other = match (
+            waiting.clone().find(|(cause, _)| !STARTING.contains(&&*cause.reason)),
+            unmet("PodScheduled"),
+        ) {
+            (Some((cause, image)), _) => unready(
+                Symptom::Blocked,
+                &cannot_start(cause),
+                PULL_ERRORS.contains(&&*cause.reason).then(|| Origin::Registry(registry_of(image))),
+            ),
+            (_, Some(cause)) if cause.reason == "SchedulingGated" => None,
+            // It replaces a pod of that node, and the others have no room for it.
+            (_, Some(cause)) => {
+                let node =
+                    self.dead_nodes.iter().find(|(_, dead_for)| (age..age + 3 * GRACE).contains(*dead_for));
+                unready(
+                    Symptom::Unschedulable,
+                    &cannot_start(cause),
+                    node.map(|(node, _)| Origin::DeadNode(node)),
+                )
+            }
+            _ if status.phase == "Pending" => unready(Symptom::NotReady, "has not started", None),
+            _ => unmet("Ready")
+                .filter(|_| !is_batch)
+                .and_then(|_| unready(Symptom::NotReady, "is not ready", None)),
+        };
+        restart.into_iter().chain(other).min_by_key(|trouble| trouble.symptom)
+    }
+
+    /// Between two restarts, a container is shown as waiting, as ended, or as running.
+    fn restart(&self, pod: &Pod, container: &Container, target: &str, age: Duration) -> Option<Trouble> {
+        let Container { name, restart_count, state, last_state, .. } = container;
+        let is_down = state.waiting.as_ref().is_some_and(|waiting| waiting.reason == "CrashLoopBackOff")
+            || *restart_count >= 2 && state.terminated.as_ref().is_some_and(Termination::is_crash);
+        let last_end = last_state.terminated.as_ref().filter(|end| end.is_crash() && *restart_count >= 2);
+        let times =
+            last_end.and_then(|end| self.clock.age(&end.started_at).zip(self.clock.age(&end.finished_at)));
+        let symptom = match times.map(|(started, ended)| (started.saturating_sub(ended), ended)) {
+            _ if is_down => Symptom::Crashing,
+            Some((run, ended))
+                if *restart_count >= 3 && RUNS_BETWEEN_KILLS.contains(&run) && ended < run + GRACE / 2 =>
+            {
+                Symptom::Killed
+            }
+            Some((_, ended)) if ended < GRACE => Symptom::Restarted,
+            _ => return None,
+        };
+        let (pod_name, namespace) = (&pod.metadata.name, &pod.metadata.namespace);
+        let reason = last_end.map(|end| format!(", last with {}", end.reason)).unwrap_or_default();
+        let state = if symptom == Symptom::Restarted { "runs again" } else { "is in a crash loop" };
+        let why =
+            format!("it {state}: {name} of the pod {pod_name} has restarted {restart_count} times{reason}");
+        let report = if is_down { failure } else { warning };
+        let finding = Finding {
+            fix: Some(format!("kubectl -n {namespace} logs --previous {pod_name} -c {name}")),
+            ..report(alarms::CRASH_LOOP.check, target, why)
+        };
+        let is_lasting =
+            symptom != Symptom::Restarted && (*restart_count > RESTARTS_OF_A_START || age >= OUTAGE_GRACE);
+        Some(Trouble { symptom, finding, is_lasting })
+    }
 }

@@ -1,81 +1,139 @@
-//! The states that take too long to reach in a lab. `tests/e2e/platform` provokes the others.
+//! The states that take too long to reach in a lab. `tests/e2e/platform/busy-day.sh` provokes the others.
 
 use serde_json::{Value, from_value, json};
 
 use super::*;
 
-fn names(findings: &[Finding]) -> Vec<String> {
-    findings.iter().map(|finding| format!("{} {}", finding.check, finding.target)).collect()
+const NOW: &str = "2026-01-01T20:00:00Z";
+
+/// Objects by the last part of their list's path.
+impl Lists for &[(&str, Value)] {
+    fn for_each<T: DeserializeOwned>(&self, path: &str, on_object: impl FnMut(T)) -> kubernetes::Result<()> {
+        let objects = self.iter().filter(|(list, _)| path.ends_with(&format!("/{list}")));
+        objects.map(|(_, object)| from_value(object.clone()).unwrap()).for_each(on_object);
+        Ok(())
+    }
+}
+
+fn findings(objects: &[(&str, Value)]) -> Vec<Finding> {
+    let mut findings = judge(objects, Clock(values::time::parse_system_time(NOW).unwrap())).findings;
+    findings.retain(|finding| finding.status != Status::Pass);
+    findings
+}
+
+fn names(objects: &[(&str, Value)]) -> Vec<String> {
+    findings(objects)
+        .iter()
+        .map(|finding| format!("{} {} {:?}", finding.check, finding.target, finding.severity))
+        .collect()
+}
+
+fn at(time: &str) -> String {
+    format!("2026-01-01T{time}:00Z")
 }
 
 fn owned_by(kind: &str, name: &str) -> Value {
-    json!({"namespace": "shop", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [{"kind": kind, "name": name, "controller": true}]})
+    json!({"namespace": "shop", "name": "p", "creationTimestamp": at("01:00"), "ownerReferences": [{"kind": kind, "name": name, "controller": true}]})
+}
+
+fn pod(is_ready: bool, node: &str, container: &Value) -> (&'static str, Value) {
+    let ready = json!({"type": "Ready", "status": if is_ready { "True" } else { "False" }, "lastTransitionTime": at("19:56")});
+    let status = json!({"phase": "Running", "conditions": [ready], "containerStatuses": [container]});
+    (
+        "pods",
+        json!({"metadata": owned_by("StrimziPodSet", "kafka"), "spec": {"nodeName": node}, "status": status}),
+    )
 }
 
 #[test]
-fn a_workload_has_the_finding_of_its_worst_pod_on_a_ready_node() {
-    let pod = |owner: &str, node: &str, state: Value| {
-        let status = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}], "containerStatuses": [{"restartCount": 3, "state": state}]});
-        from_value(
-            json!({"metadata": owned_by("ReplicaSet", owner), "spec": {"nodeName": node}, "status": status}),
-        )
-        .unwrap()
+fn the_level_follows_from_whether_any_pod_serves_whatever_owns_it() {
+    let crashed =
+        pod(false, "w1", &json!({"restartCount": 3, "state": {"terminated": {"reason": "OOMKilled"}}}));
+    let rebooted =
+        pod(false, "w1", &json!({"restartCount": 3, "state": {"terminated": {"reason": "Unknown"}}}));
+    let healthy = pod(true, "w1", &json!({}));
+    assert_eq!(names(&[rebooted.clone(), crashed.clone()]), ["crash-loop shop/strimzipodset/kafka High"]);
+    assert_eq!(names(&[healthy.clone(), crashed]), ["crash-loop shop/strimzipodset/kafka Medium"]);
+    assert_eq!(names(std::slice::from_ref(&rebooted)), ["pod-ready shop/strimzipodset/kafka High"]);
+    assert_eq!(names(&[healthy, rebooted]), ["pod-ready shop/strimzipodset/kafka Info"]);
+}
+
+#[test]
+fn a_container_that_is_killed_again_and_again_is_found_while_it_runs() {
+    let level = |started: &str, ended: &str| {
+        let end = json!({"reason": "OOMKilled", "startedAt": at(started), "finishedAt": at(ended)});
+        findings(&[pod(true, "w1", &json!({"restartCount": 9, "lastState": {"terminated": end}}))])
+            .first()
+            .map(|finding| finding.severity)
     };
-    let pods = [
-        pod("api-5d", "w1", json!({})),
-        pod("api-5d", "w1", json!({"terminated": {"reason": "OOMKilled"}})),
-        pod("rebooted-5d", "w1", json!({"terminated": {"reason": "Unknown"}})),
-        pod("web-5d", "dead", json!({})),
-    ];
-    let nodes = [from_value(json!({"metadata": {"name": "dead"}})).unwrap()];
+    assert_eq!(level("19:38", "19:49"), Some(Severity::Medium));
+    // It has outlived its last run by far; or that was a failed start; or it had run for hours.
     assert_eq!(
-        names(&pods::check(&pods, &[], &nodes)),
-        ["crash-loop shop/deployment/api", "pod-ready shop/deployment/rebooted"]
+        [level("19:00", "19:11"), level("19:55", "19:55"), level("10:00", "19:55")],
+        [None, Some(Severity::Info), Some(Severity::Info)]
     );
 }
 
 #[test]
-fn a_job_that_cannot_pull_its_image_has_failed() {
-    let check = |reason| {
-        let status =
-            json!({"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": reason}}}]});
-        names(&pods::check(
-            &[from_value(json!({"metadata": owned_by("Job", "bill"), "status": status})).unwrap()],
-            &[],
-            &[],
-        ))
+fn a_dead_node_and_a_registry_are_named_as_causes() {
+    let cause = |objects: &[_]| findings(objects).remove(0).reference.unwrap();
+    assert_eq!(
+        cause(&[("nodes", json!({"metadata": {"name": "w2"}})), pod(true, "w2", &json!({}))]),
+        "node/w2"
+    );
+    let pull = |image| {
+        [pod(false, "w1", &json!({"image": image, "state": {"waiting": {"reason": "ImagePullBackOff"}}}))]
     };
-    assert_eq!(check("ImagePullBackOff"), ["job-failed shop/job/bill"]);
-    assert_eq!(check("ContainerCreating"), ["pod-ready shop/job/bill"]);
+    assert_eq!(
+        [cause(&pull("mirror.lan:5000/a/b:1")), cause(&pull("team/app:1"))],
+        ["registry/mirror.lan:5000", "registry/docker.io"]
+    );
 }
 
 #[test]
-fn a_failed_run_counts_until_a_later_one_succeeds() {
-    let check = |runs: &[(&str, &str)]| {
-        let job = |(hour, end): &(&str, &str)| {
-            let status = json!({"startTime": format!("2026-01-01T{hour}:00:00Z"), "active": u8::from(end.is_empty()), "conditions": [{"type": end, "status": "True"}]});
-            from_value(json!({"metadata": owned_by("CronJob", "bill"), "status": status})).unwrap()
+fn a_failed_run_counts_until_a_later_one_succeeds_or_the_cron_job_is_suspended() {
+    let check = |runs: &[(&str, &str)], suspend: bool| {
+        let job = |(time, end): &(&str, &str)| {
+            let status = json!({"startTime": at(time), "active": u8::from(end.is_empty()), "conditions": [{"type": end, "status": "True"}]});
+            ("jobs", json!({"metadata": owned_by("CronJob", "bill"), "status": status}))
         };
-        let now = values::time::parse_system_time("2026-01-01T20:00:00Z").unwrap();
-        let cron_job = json!({"metadata": {"namespace": "shop", "name": "bill"}, "status": {"lastSuccessfulTime": "2026-01-01T06:00:00Z"}});
-        names(&objects::check_jobs(
-            &runs.iter().map(job).collect::<Vec<_>>(),
-            &[from_value(cron_job).unwrap()],
-            now,
-        ))
+        let cron_job = json!({"metadata": {"namespace": "shop", "name": "bill"}, "spec": {"suspend": suspend}, "status": {"lastSuccessfulTime": at("06:00")}});
+        names(&runs.iter().map(job).chain([("cronjobs", cron_job)]).collect::<Vec<_>>())
     };
-    assert!(check(&[("05", "Failed")]).is_empty());
-    assert_eq!(check(&[("11", "Failed"), ("10", "Complete"), ("12", "")]), ["job-failed shop/cronjob/bill"]);
-    assert_eq!(check(&[("11", "Complete"), ("10", "Failed"), ("07", "")]), ["job-running shop/cronjob/bill"]);
+    assert!(
+        check(&[("05:00", "Failed")], false).is_empty() && check(&[("11:00", "Failed")], true).is_empty()
+    );
+    assert_eq!(
+        check(&[("11:00", "Failed"), ("10:00", "Complete"), ("12:00", "")], false),
+        ["job-failed shop/cronjob/bill Medium"]
+    );
+    assert_eq!(
+        check(&[("11:00", "Complete"), ("10:00", "Failed"), ("07:00", "")], false),
+        ["job-running shop/cronjob/bill Medium"]
+    );
+}
+
+#[test]
+fn an_hourly_cron_job_is_overdue_without_a_start_or_a_success() {
+    let is_overdue = |scheduled, succeeded, active: usize| {
+        let status = json!({"lastScheduleTime": at(scheduled), "lastSuccessfulTime": at(succeeded), "active": vec![0; active]});
+        !findings(&[("cronjobs", json!({"metadata": {}, "spec": {"schedule": "0 * * * *", "concurrencyPolicy": "Replace"}, "status": status}))]).is_empty()
+    };
+    assert!(is_overdue("17:00", "17:01", 0) && is_overdue("19:00", "16:01", 1));
+    assert!(!is_overdue("19:00", "19:01", 0) && !is_overdue("19:00", "18:01", 1));
 }
 
 #[test]
 fn a_failed_job_names_the_logs_of_its_pods() {
     let fix = |labels| {
         let metadata = json!({"namespace": "shop", "name": "bill-7", "labels": labels});
-        let job =
-            json!({"metadata": metadata, "status": {"conditions": [{"type": "Failed", "status": "True"}]}});
-        objects::check_jobs(&[from_value(job).unwrap()], &[], std::time::UNIX_EPOCH).remove(0).fix.unwrap()
+        findings(&[(
+            "jobs",
+            json!({"metadata": metadata, "status": {"conditions": [{"type": "Failed", "status": "True"}]}}),
+        )])
+        .remove(0)
+        .fix
+        .unwrap()
     };
     assert_eq!(fix(json!({"app.kubernetes.io/name": "bill"})), "kubectl -n shop logs --tail 30 job/bill-7");
     let inherited = json!({"app.kubernetes.io/name": "bill", "batch.kubernetes.io/job-name": "bill-7"});
@@ -83,10 +141,16 @@ fn a_failed_job_names_the_logs_of_its_pods() {
 }
 
 #[test]
-fn an_autoscaler_at_its_maximum_warns_and_one_at_its_minimum_does_not() {
-    let is_reported = |reason| {
+fn an_autoscaler_warns_only_at_a_maximum_above_its_minimum() {
+    let is_reported = |(reason, minimum)| {
         let status = json!({"conditions": [{"type": "ScalingLimited", "status": "True", "reason": reason}]});
-        objects::check_autoscaler(&from_value(json!({"metadata": {}, "status": status})).unwrap()).is_some()
+        !findings(&[(
+            "horizontalpodautoscalers",
+            json!({"metadata": {}, "spec": {"minReplicas": minimum, "maxReplicas": 3}, "status": status}),
+        )])
+        .is_empty()
     };
-    assert_eq!(["TooManyReplicas", "TooFewReplicas"].map(is_reported), [true, false]);
+    let limits =
+        [("TooManyReplicas", 1), ("TooManyReplicas", 3), ("TooFewReplicas", 1), ("ScaleDownLimit", 1)];
+    assert_eq!(limits.map(is_reported), [true, false, false, false]);
 }

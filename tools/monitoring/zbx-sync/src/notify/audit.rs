@@ -35,9 +35,10 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 fn has_recipient(server: &Server, group_id: &Value, own_action: &str) -> Result<bool> {
     let query = json!({"output": ["name"], "filter": {"eventsource": 0, "status": 0}, "selectFilter": "extend", "selectOperations": "extend"});
     let actions: Vec<Value> = server.query_list("action.get", &query)?;
-    let actions = actions
-        .iter()
-        .filter(|action| action["name"] != own_action && may_cover(&action["filter"], group_id));
+    let actions = actions.iter().filter(|action| {
+        !action["name"].as_str().is_some_and(|name| name.starts_with(own_action))
+            && may_cover(&action["filter"], group_id)
+    });
     for operation in actions.flat_map(|action| items(&action["operations"])) {
         if operation.get("opcommand").is_some() || reaches_user(server, operation)? {
             return Ok(true);

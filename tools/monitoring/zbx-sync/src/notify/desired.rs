@@ -1,6 +1,7 @@
 //! The fields of the objects that `monitoring.notify` stands for. Numbers are text, as Zabbix returns them.
 
 use cli::{Context, Error, Result};
+use platform::alerting::{WebhookFields, WebhookFormat};
 use platform::{Login, Mail};
 use serde_json::{Value, json};
 use zabbix::Api;
@@ -8,10 +9,6 @@ use zabbix::Api;
 use super::read_secret;
 
 const ENABLED: &str = "0";
-const WARNING: &str = "2";
-/// Problems of the Linux template that every roll causes, or that `Bareplane platform` has too.
-const IGNORED_PROBLEMS: [&str; 3] =
-    ["has been restarted", "installed packages has been changed", "Active checks are not available"];
 const WEBHOOK_SCRIPT: &str =
     "var message = JSON.parse(value), url = message.url, request = new HttpRequest();
 delete message.url;
@@ -19,6 +16,33 @@ message.text = message.subject + '\\n' + message.body;
 request.addHeader('Content-Type: application/json');
 request.post(url, JSON.stringify(message));
 if (request.getStatus() < 200 || request.getStatus() > 299) throw 'status ' + request.getStatus();
+return 'OK';";
+
+/// Fills in one of two bodies, whose texts that start with `$` name a field.
+const FORMAT_SCRIPT: &str = "var fields = JSON.parse(value), request = new HttpRequest(), isOver = fields.status === 'RESOLVED';
+fields.id = fields.host + '/' + fields.id;
+fields.level = fields.severity >= 4 ? 'critical' : 'warning';
+fields.escaped_text = (fields.subject + '\\n' + fields.body).replace(/&/g, '&amp;').replace(/</g, '&lt;').replace(/>/g, '&gt;');
+fields.ends_at = new Date(Date.now() + (isOver ? 0 : 365 * 86400000)).toISOString();
+request.addHeader('Content-Type: application/json');
+request.post(fields.url, JSON.stringify(BODIES[isOver ? 1 : 0], function (name, text) {
+  return typeof text === 'string' && text[0] === '$' ? fields[text.slice(1)] : text;
+}));
+if (request.getStatus() < 200 || request.getStatus() > 299) throw 'status ' + request.getStatus();
+return 'OK';";
+const PLACEHOLDERS: WebhookFields = WebhookFields {
+    subject: "$subject",
+    body: "$body",
+    escaped_text: "$escaped_text",
+    id: "$id",
+    host: "$host",
+    level: "$level",
+    ends_at: "$ends_at",
+    routing_key: "$routing_key",
+};
+/// An outside service that is down has its own way to say so; it does not mean that Zabbix is.
+const HEARTBEAT_SCRIPT: &str = "var url = JSON.parse(value).url;
+try { if (url) new HttpRequest().get(url); } catch (error) { Zabbix.log(3, 'the heartbeat has not reached its URL'); }
 return 'OK';";
 
 fn flag(is_set: bool) -> Value {
@@ -58,24 +82,53 @@ pub(super) fn mail_type(mail: &Mail, login: Option<&Login>, api: &Api) -> Result
     Ok(fields)
 }
 
-pub(super) fn webhook_type(source: &str) -> Result<Value> {
-    let url = read_secret(source)?;
-    if !["https://", "http://"].iter().any(|scheme| url.trim().starts_with(scheme)) {
+fn read_url(source: &str) -> Result<String> {
+    let url = read_secret(source)?.trim().to_owned();
+    if !["https://", "http://"].iter().any(|scheme| url.starts_with(scheme)) {
         return Err(Error::invalid(format!("reading the secret {source}"), "expected a URL"));
     }
-    let parameters = [
-        ("url", url.trim()),
+    Ok(url)
+}
+
+fn script_type(script: &str, parameters: &[(&str, &str)]) -> Value {
+    let mut fields = media_type("4");
+    fields["script"] = script.into();
+    fields["parameters"] =
+        parameters.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+    fields
+}
+
+pub(super) fn webhook_type(
+    source: &str,
+    format: Option<WebhookFormat>,
+    routing_key: Option<&str>,
+) -> Result<Value> {
+    let (url, routing_key) = (read_url(source)?, routing_key.map(read_secret).transpose()?);
+    let mut parameters = vec![
+        ("url", &*url),
         ("subject", "{ALERT.SUBJECT}"),
         ("body", "{ALERT.MESSAGE}"),
         ("id", "{EVENT.ID}"),
         ("status", "{EVENT.STATUS}"),
-        ("severity", "{EVENT.SEVERITY}"),
+        ("severity", if format.is_some() { "{EVENT.NSEVERITY}" } else { "{EVENT.SEVERITY}" }),
         ("host", "{HOST.NAME}"),
     ];
-    let mut fields = media_type("4");
-    fields["script"] = WEBHOOK_SCRIPT.into();
-    fields["parameters"] =
-        parameters.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+    parameters.extend(routing_key.as_ref().map(|key| ("routing_key", key.trim())));
+    let script = format.map(|format| {
+        format!(
+            "var BODIES = {};\n{FORMAT_SCRIPT}",
+            json!([false, true].map(|is_resolved| format.body(PLACEHOLDERS, is_resolved)))
+        )
+    });
+    Ok(script_type(script.as_deref().unwrap_or(WEBHOOK_SCRIPT), &parameters))
+}
+
+pub(super) fn heartbeat_type(source: Option<&str>) -> Result<Value> {
+    let mut fields =
+        script_type(HEARTBEAT_SCRIPT, &[("url", &source.map(read_url).transpose()?.unwrap_or_default())]);
+    fields["maxattempts"] = "1".into();
+    fields["message_templates"] =
+        json!([{"eventsource": "0", "recovery": "0", "subject": "Heartbeat", "message": "Heartbeat"}]);
     Ok(fields)
 }
 
@@ -84,24 +137,8 @@ pub(super) fn medium(type_id: &Value, address: &Value) -> Value {
     json!({"mediatypeid": type_id, "sendto": address, "active": ENABLED, "severity": "63", "period": "1-7,00:00-24:00"})
 }
 
-/// Zabbix tells a user only of hosts that they may read. The frontend is closed to this group.
-pub(super) fn user_group(host_group_id: &Value, api: &Api) -> Value {
+/// Zabbix tells a user only of hosts that they may read. Only the heartbeat's user needs to log in.
+pub(super) fn user_group(host_group_id: &Value, may_log_in: bool, api: &Api) -> Value {
     let rights = if api.has_template_groups() { "hostgroup_rights" } else { "rights" };
-    json!({"users_status": ENABLED, "gui_access": "3", rights: [{"id": host_group_id, "permission": "2"}]})
-}
-
-pub(super) fn action(host_group_id: &Value, user_id: &Value) -> Value {
-    let (host_group_is, severity_from, name_lacks) = (("0", "0"), ("4", "5"), ("3", "3"));
-    let condition = |(kind, operator), value: &Value| json!({"conditiontype": kind, "operator": operator, "value": value});
-    let mut conditions =
-        vec![condition(host_group_is, host_group_id), condition(severity_from, &WARNING.into())];
-    conditions.extend(IGNORED_PROBLEMS.map(|name| condition(name_lacks, &name.into())));
-    let (all_conditions, send_message, tell_those_who_were_told) = ("1", "0", "11");
-    json!({
-        "status": ENABLED,
-        "filter": {"evaltype": all_conditions, "conditions": conditions},
-        "operations": [{"operationtype": send_message, "esc_step_from": "1", "esc_step_to": "1",
-            "opmessage": {"default_msg": "1", "mediatypeid": "0"}, "opmessage_usr": [{"userid": user_id}]}],
-        "recovery_operations": [{"operationtype": tell_those_who_were_told, "opmessage": {"default_msg": "1"}}],
-    })
+    json!({"users_status": ENABLED, "gui_access": if may_log_in { "1" } else { "3" }, rights: [{"id": host_group_id, "permission": "2"}]})
 }

@@ -1,20 +1,24 @@
 //! The subcommand `notify`: the objects by which Zabbix tells a person of a problem.
 //!
-//! `desired` builds them from the document, `objects` brings Zabbix into line, `audit` looks for any action that reaches
+//! `desired` and `actions` build them from the document, `objects` brings Zabbix into line, `audit` looks for any action that reaches
 //! a person, and `test` sends a message.
 
+mod actions;
 mod audit;
 mod desired;
 mod objects;
+pub(crate) mod silence;
 mod test;
 
 use cli::{Answer, Error, Out, Result, RunContext};
 use http_options::{ConnectionArgs, Url};
 use platform::Platform;
+use platform::alerting::Route;
 use platform_options::PlatformArgs;
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
+use self::actions::Actions;
 use self::objects::{ACTION, MEDIA_TYPE, Objects, USER, USER_GROUP};
 use crate::document::cluster_group;
 use crate::server::Server;
@@ -62,12 +66,13 @@ pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
         let monitoring = platform.monitoring.as_ref().ok_or_else(|| missing(" with monitoring"))?;
         return out.emit_findings(test::run(&server, &platform, &monitoring.psk, &context)?);
     }
-    let groups: Vec<Value> = server.query_list(
-        "hostgroup.get",
-        &json!({"output": ["groupid"], "filter": {"name": cluster_group(&platform.cluster.name)}}),
-    )?;
-    let group_id = groups.first().map_or(&Value::Null, |group| &group["groupid"]);
-    let mut objects = Objects { server: &server, is_writing: args.step == Step::Apply, changes: Vec::new() };
+    let group_id = &host_group_id(&server, &platform)?;
+    let mut objects = Objects {
+        server: &server,
+        is_writing: args.step == Step::Apply,
+        changes: Vec::new(),
+        kept: Vec::new(),
+    };
     if objects.is_writing {
         let result = converge(&mut objects, &platform, group_id);
         objects.changes.drain(..).try_for_each(|change| out.emit(&change))?;
@@ -80,6 +85,9 @@ pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
         changes.iter().try_for_each(|change| out.emit(change))?;
     } else {
         out.emit_findings(changes.iter().map(|change| DRIFT_RULE.pass_if(&change.target, false)))?;
+    }
+    if args.step == Step::Check {
+        out.emit_findings(silence::active(&server, &platform)?)?;
     }
     if platform.monitoring.as_ref().is_none_or(|monitoring| monitoring.notify.is_none()) {
         let mut finding = audit::run(&server, group_id, &object_name(&platform));
@@ -94,6 +102,12 @@ pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
     Ok(Answer::from(changes.is_empty()))
 }
 
+/// Returns null if the cluster has no hosts in Zabbix yet.
+fn host_group_id(server: &Server, platform: &Platform) -> Result<Value> {
+    let query = json!({"output": ["groupid"], "filter": {"name": cluster_group(&platform.cluster.name)}});
+    Ok(server.query_list::<Value>("hostgroup.get", &query)?.pop().unwrap_or_default()["groupid"].clone())
+}
+
 fn object_name(platform: &Platform) -> String {
     format!("Bareplane {} ({TOOL})", platform.cluster.name)
 }
@@ -101,39 +115,72 @@ fn object_name(platform: &Platform) -> String {
 /// Creates each object before those that refer to it, and deletes it after them.
 fn converge(objects: &mut Objects, platform: &Platform, group_id: &Value) -> Result<()> {
     let name = object_name(platform);
-    let [mail_name, webhook_name] = ["mail", "webhook"].map(|kind| format!("{name} {kind}"));
-    let notify = platform.monitoring.as_ref().and_then(|monitoring| monitoring.notify.as_ref());
-    let (mail, webhook) =
-        (notify.and_then(|notify| notify.mail.as_ref()), notify.and_then(|notify| notify.webhook.as_ref()));
-    let (mut media, api) = (Vec::new(), &objects.server.api);
-    if let Some(mail) = mail {
-        let id = objects.ensure(
-            &MEDIA_TYPE,
-            &mail_name,
-            desired::mail_type(mail, platform.logins.get("mail"), api)?,
-        )?;
-        media.push(desired::medium(&id, &json!(mail.to)));
+    objects.kept.clear();
+    if let Some((monitoring, notify)) =
+        platform.monitoring.as_ref().and_then(|monitoring| Some((monitoring, monitoring.notify.as_ref()?)))
+    {
+        let actions = Actions { notify, host_group_id: group_id };
+        add_recipients(objects, platform, &actions)?;
+        if let Some(heartbeat) = &notify.heartbeat {
+            let (name, api) = (platform.heartbeat_user(), &objects.server.api);
+            let type_id =
+                objects.ensure(&MEDIA_TYPE, &name, desired::heartbeat_type(heartbeat.webhook.as_deref())?)?;
+            let user_group_id =
+                objects.ensure(&USER_GROUP, &name, desired::user_group(group_id, true, api))?;
+            let password =
+                platform::alerting::heartbeat_password(&read_secret(&monitoring.psk)?, files::sha256_hex);
+            // Zabbix does not return a password, so another field shows which one the user has.
+            let user = json!({"usrgrps": [{"usrgrpid": user_group_id}], "medias": [desired::medium(&type_id, &json!("heartbeat"))],
+                "surname": files::sha256_hex(password.as_bytes())[..12], "passwd": password});
+            let user_id = objects.ensure(&USER, &name, user)?;
+            objects.ensure(&ACTION, &name, actions.heartbeat(&user_id))?;
+        }
     }
-    if let Some(source) = webhook {
-        let id = objects.ensure(&MEDIA_TYPE, &webhook_name, desired::webhook_type(source)?)?;
-        media.push(desired::medium(&id, &json!("webhook")));
-    }
-    if notify.is_some() {
-        let user_group_id = objects.ensure(&USER_GROUP, &name, desired::user_group(group_id, api))?;
+    [ACTION, USER, USER_GROUP, MEDIA_TYPE].iter().try_for_each(|kind| objects.remove_others(kind, &name))
+}
+
+/// Adds a user and actions for `notify` itself, and for each route.
+fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions) -> Result<()> {
+    let (notify, name, api) = (actions.notify, object_name(platform), &objects.server.api);
+    let mail_type = notify
+        .mail
+        .as_ref()
+        .map(|mail| desired::mail_type(mail, platform.logins.get("mail"), api))
+        .transpose()?;
+    let mail_type_id =
+        mail_type.map(|fields| objects.ensure(&MEDIA_TYPE, &format!("{name} mail"), fields)).transpose()?;
+    let user_group_id =
+        objects.ensure(&USER_GROUP, &name, desired::user_group(actions.host_group_id, false, api))?;
+    let own = Route {
+        to: notify.mail.iter().flat_map(|mail| mail.to.clone()).collect(),
+        webhook: notify.webhook.clone(),
+        webhook_format: notify.webhook_format,
+        routing_key: notify.routing_key.clone(),
+        ..Route::default()
+    };
+    for route in std::iter::once(None).chain(notify.routes.iter().map(Some)) {
+        let name = route.map_or(name.clone(), |route| format!("{name} route {}", route.name));
+        let Route { to, webhook, webhook_format, routing_key, .. } = route.unwrap_or(&own);
+        let mut media = Vec::from_iter(
+            mail_type_id.as_ref().filter(|_| !to.is_empty()).map(|id| desired::medium(id, &json!(to))),
+        );
+        if let Some(source) = webhook {
+            let fields = desired::webhook_type(source, *webhook_format, routing_key.as_deref())?;
+            media.push(desired::medium(
+                &objects.ensure(&MEDIA_TYPE, &format!("{name} webhook"), fields)?,
+                &json!("webhook"),
+            ));
+        }
         let user_id = objects.ensure(
             &USER,
             &name,
             json!({"usrgrps": [{"usrgrpid": user_group_id}], "medias": media}),
         )?;
-        objects.ensure(&ACTION, &name, desired::action(group_id, &user_id))?;
-    } else {
-        [ACTION, USER, USER_GROUP].iter().try_for_each(|kind| objects.remove(kind, &name))?;
+        for (level, action) in actions.of(route, &user_id) {
+            objects.ensure(&ACTION, format!("{name} {level}").trim_end(), action)?;
+        }
     }
-    let unused = [(mail_name, mail.is_none()), (webhook_name, webhook.is_none())];
-    unused
-        .iter()
-        .filter(|(_, is_unused)| *is_unused)
-        .try_for_each(|(name, _)| objects.remove(&MEDIA_TYPE, name))
+    Ok(())
 }
 
 fn read_secret(reference: &str) -> Result<String> {

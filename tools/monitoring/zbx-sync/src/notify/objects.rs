@@ -59,11 +59,14 @@ pub(super) struct Objects<'a> {
     pub(super) server: &'a Server,
     pub(super) is_writing: bool,
     pub(super) changes: Vec<Change>,
+    /// The kind and the name of each object that is wanted.
+    pub(super) kept: Vec<(&'static str, String)>,
 }
 
 impl Objects<'_> {
     /// Gives an object these fields, and returns its ID; null if its creation is only planned.
     pub(super) fn ensure(&mut self, kind: &Kind, name: &str, mut desired: Value) -> Result<Value> {
+        self.kept.push((kind.api, name.to_owned()));
         let mut query = json!({"output": "extend", "filter": {kind.name: name}});
         SELECTORS
             .iter()
@@ -73,7 +76,9 @@ impl Objects<'_> {
         else {
             desired[kind.name] = name.into();
             for (field, value) in (kind.initial_fields)(self.server)?.as_object().into_iter().flatten() {
-                desired[field] = value.clone();
+                if desired[field].is_null() {
+                    desired[field] = value.clone();
+                }
             }
             return Ok(
                 self.change(kind, name, Action::Create, &desired, None)?[format!("{}s", kind.id)][0].clone()
@@ -97,18 +102,24 @@ impl Objects<'_> {
         Ok(live[kind.id].clone())
     }
 
-    pub(super) fn remove(&mut self, kind: &Kind, name: &str) -> Result<()> {
-        let query = json!({"output": [kind.id], "filter": {kind.name: name}});
-        match self.server.api.query::<Vec<Value>>(&format!("{}.get", kind.api), &query) {
+    /// Deletes the objects whose names start with `prefix`, unless they are wanted.
+    pub(super) fn remove_others(&mut self, kind: &Kind, prefix: &str) -> Result<()> {
+        let query =
+            json!({"output": [kind.id, kind.name], "search": {kind.name: prefix}, "startSearch": true});
+        let found = match self.server.api.query::<Vec<Value>>(&format!("{}.get", kind.api), &query) {
             // A login that may not read such objects has created none.
-            Err(zabbix::Error::Rejected(_)) => Ok(()),
-            found => {
-                let found = found.context(format!("asking {}", self.server.url))?;
-                found.iter().try_for_each(|live| {
-                    self.change(kind, name, Action::Delete, &json!([live[kind.id]]), None).map(drop)
-                })
+            Err(zabbix::Error::Rejected(_)) => return Ok(()),
+            found => found.context(format!("asking {}", self.server.url))?,
+        };
+        for live in &found {
+            let name = live[kind.name].as_str().unwrap_or_default();
+            if name.strip_prefix(prefix).is_some_and(is_own_suffix)
+                && !self.kept.contains(&(kind.api, name.to_owned()))
+            {
+                self.change(kind, name, Action::Delete, &json!([live[kind.id]]), None)?;
             }
         }
+        Ok(())
     }
 
     fn change(
@@ -138,6 +149,13 @@ impl Objects<'_> {
         });
         Ok(result.unwrap_or_default())
     }
+}
+
+/// A copy that somebody has made, such as `… 2`, is not ours.
+fn is_own_suffix(suffix: &str) -> bool {
+    let words: Vec<_> = suffix.split_whitespace().collect();
+    let rest = if let ["route", _, rest @ ..] = &words[..] { rest } else { &words };
+    matches!(rest, [] | ["mail" | "webhook" | "heartbeat" | "critical" | "warning"])
 }
 
 /// Whether `live` has all that `desired` says. Zabbix adds defaults, and sorts lists.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_records::alarms::BACKUP;
 use records::Status;
 
 use super::Survey;
@@ -20,7 +21,7 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
         {
             report.add(
                 Status::Fail,
-                "backup",
+                BACKUP.check,
                 host,
                 why,
                 &survey.ssh(host, "journalctl -u bareplane-backup -n 20"),
@@ -32,7 +33,7 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
         None if planes.is_empty() => "backup not checked".to_owned(),
         None => {
             if schedule != "off" {
-                report.add(Status::Warn, "backup", cluster, "no control plane has a backup yet", &next);
+                report.add(Status::Warn, BACKUP.check, cluster, "no control plane has a backup yet", &next);
             }
             "no backup".to_owned()
         }
@@ -40,7 +41,7 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
             if schedule == "daily" && age > MAX_DAILY_BACKUP_AGE {
                 report.add(
                     Status::Fail,
-                    "backup",
+                    BACKUP.check,
                     cluster,
                     format!("the newest backup is {} old", coarse(age)),
                     &next,
@@ -55,7 +56,12 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
 fn last_failure(survey: &Survey, host: &str, schedule: &str) -> Option<String> {
     let copy_age =
         survey.age(host, "offsite-settings").map(|settings| survey.age(host, "offsite").unwrap_or(settings));
-    if survey.probes.get(host, "units").words("bareplane-backup.service").first() == Some(&"failed") {
+    if survey
+        .probes
+        .get(host, "units")
+        .unit("bareplane-backup.service")
+        .is_some_and(|unit| unit.state == "failed")
+    {
         let is_uncopied =
             survey.age(host, "backup").is_some_and(|age| Some(age + Duration::from_secs(1)) < copy_age);
         return Some(format!(

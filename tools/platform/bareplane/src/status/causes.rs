@@ -3,8 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use records::{Severity, Status};
+use cluster_records::alarms::{DISK, POD_NETWORK_NOT_CHECKED};
+use records::{Finding, Severity, Status};
 
+use super::facts::{Disk, SilentNode};
 use super::report::Report;
 use super::{Scope, Survey};
 use crate::abridged;
@@ -34,25 +36,41 @@ pub(super) fn judge_existence(survey: &Survey, report: &mut Report) {
 /// Reports the file systems that run out of space or inodes.
 pub(super) fn judge_disks(survey: &Survey, report: &mut Report) {
     for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "disks", report) {
-        for line in &probe.lines {
-            let Some(start) = line.find('/') else { continue };
-            let (figures, mount) = line.split_at(start);
-            let usage = figures.split_whitespace().zip([("space", "-h"), ("inodes", "--inodes")]);
-            let usage = usage
-                .filter_map(|(figure, kind)| Some((figure.strip_suffix('%')?.parse::<u8>().ok()?, kind)));
+        for Disk { mount, space_percent, inodes_percent } in &probe.records("disk") {
+            let usage =
+                [space_percent.zip(Some(("space", "-h"))), inodes_percent.zip(Some(("inodes", "--inodes")))]
+                    .into_iter()
+                    .flatten();
             let Some((percent @ WARNING_PERCENT.., (kind, option))) = usage.max() else { continue };
             let next = survey.ssh(host, &shell_line(&["du", option, "-xd2", mount]));
             let finding = report
-                .add(Status::Warn, "disk", host, format!("{mount} uses {percent} % of its {kind}"), &next)
+                .add(Status::Warn, DISK.check, host, format!("{mount} uses {percent} % of its {kind}"), &next)
                 .file(mount);
             if percent >= FULL_PERCENT {
                 (finding.status, finding.severity) = (Status::Fail, Severity::Critical);
                 // No shipper can count the lines that were never written.
-                if ["/", "/var", "/var/log"].contains(&mount) {
+                if ["/", "/var", "/var/log"].contains(&mount.as_str()) {
                     finding.why += "; new log lines may be lost";
                 }
             }
         }
+    }
+}
+
+/// Reports degraded arrays and bonds, a full conntrack table, and what has been pending for long.
+pub(super) fn judge_machines(survey: &Survey, report: &mut Report) {
+    for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "machine", report) {
+        let findings = probe
+            .records("finding")
+            .into_iter()
+            .map(|finding| Finding { target: host.to_owned(), ..finding });
+        report.adopt(findings.collect(), |finding| match finding.check.as_str() {
+            "raid" => survey.ssh(host, "cat /proc/mdstat"),
+            "bond" => survey.ssh(host, "ip -brief link"),
+            "conntrack" => survey.ssh(host, "ss -s"),
+            "reboot-pending" => survey.args.remote.flow_line("cluster-reboot plan"),
+            _ => survey.ssh(host, "apt list --upgradable"),
+        });
     }
 }
 
@@ -61,14 +79,14 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
     if survey.platform.cluster.skip_checks.iter().any(|check| check == "traffic") {
         return;
     }
-    let mut sources: BTreeMap<BTreeSet<&str>, Vec<&str>> = BTreeMap::new();
+    let mut sources: BTreeMap<BTreeSet<String>, Vec<&str>> = BTreeMap::new();
     let mut unchecked = Vec::new();
     for host in survey.reached(survey.nodes()).filter(|host| survey.covers(&host.name)) {
         let probe = survey.probes.get(&host.name, "pods");
         unchecked.extend((!probe.is_complete()).then_some(&host.name));
         // A host that is down has its own finding.
-        let is_up = |node: &&str| !survey.probes.hosts.contains_key(*node) || survey.probes.is_reached(node);
-        let silent = probe.lines.iter().filter_map(|line| line.strip_prefix("unreachable ")).filter(is_up);
+        let is_up = |node: &String| !survey.probes.hosts.contains_key(node) || survey.probes.is_reached(node);
+        let silent = probe.records("silent-node").into_iter().map(|SilentNode { node }| node).filter(is_up);
         sources.entry(silent.collect()).or_default().push(&host.name);
     }
     let next = survey.args.remote.flow_line("cluster-up --part verify");
@@ -78,6 +96,6 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
     }
     if let Some(first) = unchecked.first() {
         let why = survey.probes.get(first, "pods").shortfall().unwrap_or_default();
-        report.add(Status::Unknown, "pod-network-not-checked", &abridged(&unchecked), why, &next);
+        report.add(Status::Unknown, POD_NETWORK_NOT_CHECKED.check, &abridged(&unchecked), why, &next);
     }
 }

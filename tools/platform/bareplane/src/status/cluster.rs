@@ -64,6 +64,7 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     let reached = total - report.findings.len();
     causes::judge_existence(survey, &mut report);
     causes::judge_disks(survey, &mut report);
+    causes::judge_machines(survey, &mut report);
     super::hardening::judge_firewalls(survey, &mut report);
     operation::judge(survey, &mut report);
     report.with_summary(format!("{reached} of {total} reached"))
@@ -240,9 +241,8 @@ pub(super) fn certificates(survey: &Survey) -> Report {
         if cluster.certificate_renewal.is_some()
             && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
             && units
-                .words("bareplane-renewal.service")
-                .get(1)
-                .is_some_and(|result| ["exit-code", "signal"].contains(result))
+                .unit("bareplane-renewal.service")
+                .is_some_and(|unit| ["exit-code", "signal"].contains(&&*unit.result))
         {
             let next = survey.ssh(host, "journalctl -u bareplane-renewal -n 20");
             report.add(

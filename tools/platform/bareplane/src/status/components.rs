@@ -1,5 +1,6 @@
 //! Sorts the findings about components and objects of the cluster into their areas.
 
+use cluster_records::alarms::{CRASH_LOOP, JOB_FAILED};
 use platform::Role;
 use records::{Finding, Severity, Status};
 
@@ -8,6 +9,9 @@ use super::probes::Probe;
 use super::report::Report;
 use super::{Scope, Survey};
 use crate::remote::shell_line;
+
+/// The checks that have the name of a kind, and the target `NAMESPACE/NAME`.
+pub(super) const KINDS: [&str; 5] = ["deployment", "statefulset", "daemonset", "cronjob", "application"];
 
 pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     let (mut components, mut workloads) = (Report::new("components"), Report::new("workloads"));
@@ -18,7 +22,9 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     excuse_outdated(survey, &mut components);
     let mut probes = survey.results(current.into_iter(), "components", &mut components);
     // If the API is away, the area says so already.
-    if survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0)) {
+    if !super::workloads::has_older_commands(survey) {
+        probes.extend(survey.cluster_result("objects", Probe::has_result, &mut Report::new("rollouts")));
+    } else if survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0)) {
         probes.extend(survey.cluster_result("objects", Probe::has_result, &mut workloads));
         if survey.is_unsupported("objects") {
             excuse_outdated(survey, &mut workloads);
@@ -30,19 +36,27 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
         next_command(survey, finding)
     });
     // The cron job's own status hides a failure while the next run is active, which may be at every check.
-    for finding in adopted
-        .findings
-        .iter_mut()
-        .filter(|finding| finding.check == "job-failed" && finding.target.contains("/cronjob/"))
-    {
+    for finding in adopted.findings.iter_mut().filter(|finding| {
+        finding.check == JOB_FAILED.check
+            && finding.target.contains("/cronjob/")
+            && finding.severity != Severity::Info
+    }) {
         (finding.status, finding.severity) = (Status::Fail, Severity::High);
     }
     findings.extend(adopted.findings);
     for report in reports {
         let own = findings.extract_if(.., |finding| area(finding) == report.area);
+        // A container that runs again is healthy for now. The note keeps its alarm open.
+        let is_note = |finding: &Finding| {
+            finding.check == CRASH_LOOP.check
+                && finding.severity == Severity::Info
+                && finding.status == Status::Warn
+        };
+        let (notes, own): (Vec<_>, Vec<_>) = own.partition(is_note);
+        report.notes.extend(notes);
         // The state of a pod is the cause of its workload's, whereas a component follows its node.
         let position = if report.area == "rollouts" { 0 } else { report.findings.len() };
-        report.findings.splice(position..position, own.collect::<Vec<_>>());
+        report.findings.splice(position..position, own);
     }
 }
 
@@ -67,7 +81,7 @@ fn area(finding: &Finding) -> &'static str {
     }
 }
 
-fn next_command(survey: &Survey, finding: &Finding) -> String {
+pub(super) fn next_command(survey: &Survey, finding: &Finding) -> String {
     if let Some((component, host)) = finding.target.split_once(" on ") {
         return match component.split(' ').next().unwrap_or_default() {
             unit @ ("haproxy" | "kubelet") => survey.ssh(host, &format!("journalctl -u {unit} -n 30")),
@@ -76,6 +90,9 @@ fn next_command(survey: &Survey, finding: &Finding) -> String {
     }
     match finding.target.split('/').collect::<Vec<_>>()[..] {
         [namespace, kind, name] => kubectl(survey, &shell_line(&["-n", namespace, "describe", kind, name])),
+        [namespace, name] if KINDS.contains(&finding.check.as_str()) => {
+            kubectl(survey, &shell_line(&["-n", namespace, "describe", &finding.check, name]))
+        }
         [kind, name] => kubectl(survey, &shell_line(&["describe", kind, name])),
         ["persistentvolumeclaims"] => kubectl(survey, "get persistentvolumeclaims -A"),
         _ => kubectl(survey, "-n kube-system get pods -o wide"),

@@ -1,20 +1,16 @@
 //! Judges the platform's protections, and notes those that a document leaves off.
 
-use platform::{Host, KubeletCertificates};
+use platform::KubeletCertificates;
 use records::{Finding, Severity, Status};
 
+use super::facts::Firewall;
 use super::report::Report;
 use super::{Scope, Survey};
 
 /// Reports the hosts whose firewall is installed, but not loaded.
 pub(super) fn judge_firewalls(survey: &Survey, report: &mut Report) {
-    let has_ended = |host: &&Host| survey.probes.get(&host.name, "firewall").status.is_some();
-    let hosts = survey.reached(survey.platform.hosts.iter()).filter(|host| survey.covers(&host.name));
-    let (ended, slow): (Vec<_>, Vec<_>) = hosts.partition(has_ended);
-    survey.results(slow.into_iter(), "firewall", report);
-    for host in ended.iter().map(|host| &host.name) {
-        let lines = &survey.probes.get(host, "firewall").lines;
-        if !lines.iter().any(|line| line == "absent" || line.contains("policy drop")) {
+    for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "firewall", report) {
+        if probe.records::<Firewall>("firewall").iter().any(|firewall| firewall.is_open) {
             let next = survey.args.remote.flow_line("cluster-up --part nodes");
             report.add(Status::Fail, "firewall", host, "its firewall is not in effect", &next);
         }

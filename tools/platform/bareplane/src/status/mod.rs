@@ -1,14 +1,19 @@
 //! Checks all areas of the platform in parallel, within a deadline.
 //!
-//! `probes` runs the other commands, on the hosts and locally, and `output` validates what they print. `cluster`,
-//! `services` and their siblings turn that into a `Report` for each area, and `render` prints the reports.
+//! `host` runs the checks of one host. `probes` starts it on all, runs the local checks, and has `output` validate them.
+//! `cluster`, `services` and their siblings turn that into a `Report` for each area, and `render` prints the reports.
 //! `monitor` does the same on one host, and sends what `problems` makes of the reports to Zabbix.
 
 mod backups;
 mod causes;
 mod cluster;
 mod components;
+mod curl;
+mod facts;
+mod fallback;
 mod hardening;
+mod heartbeat;
+pub(crate) mod host;
 pub(crate) mod monitor;
 mod operation;
 mod output;

@@ -2,43 +2,33 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use cli::{Context, Result};
-use platform::{BmcKind, Host, Platform, Role};
+use platform::{BmcKind, Platform};
+use platform_records::ProbeResult;
 use process::{ProcessExit, RunOptions};
-use quoting::shell_word;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{StatusArgs, output};
+use super::facts::Unit;
+use super::host::{Caller, Prober, Settings};
+use super::{StatusArgs, fallback, output};
 use crate::catalog;
-use crate::remote::{HostResult, shell_line};
+use crate::remote::HostResult;
 
-pub(super) const SCRIPT: &str = include_str!("../../templates/probes.sh");
 /// The time that is kept for ending the checks and printing.
 const CLOSING_TIME: Duration = Duration::from_millis(300);
 /// The number of control planes that check the whole cluster, so that any one may be down.
 const OBSERVER_COUNT: usize = 2;
-const MAX_OUTPUT_BYTES: usize = 64 << 20;
-const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
+pub(super) const MAX_OUTPUT_BYTES: usize = 64 << 20;
+pub(super) const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
 /// The age of the oldest heartbeat, reading or accepted value that counts as current.
 pub(super) const MAX_AGE: Duration = Duration::from_mins(5);
 
 /// The directory in which the timer keeps recent counters.
 pub(super) const RATES_DIR: &str = "/run/bareplane-monitor";
-
-/// The caller of the hosts' script.
-#[derive(Clone, Copy)]
-pub(super) enum Mode<'a> {
-    Status,
-    /// The timer of a host, which may be the one that reports for the cluster.
-    Timer {
-        host: &'a Host,
-        is_reporter: bool,
-    },
-}
 
 /// The output of one check.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +41,33 @@ pub(super) struct Probe {
     pub(super) defect: Option<String>,
 }
 
+impl From<process::RunOutput> for Probe {
+    fn from(output: process::RunOutput) -> Self {
+        let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let status = if let ProcessExit::Code(status) = output.exit { Some(status) } else { None };
+        let lines = text.iter().flat_map(|text| text.lines()).map(str::to_owned).collect();
+        Self { lines, status, defect: output.is_truncated.then(|| "too much output".to_owned()) }
+    }
+}
+
 impl Probe {
+    pub(super) fn passed(lines: Vec<String>) -> Self {
+        Self { lines, status: Some(0), defect: None }
+    }
+
+    pub(super) fn of_records(records: impl IntoIterator<Item = impl Serialize>) -> Self {
+        Self::passed(records.into_iter().map(|record| serde_json::json!(record).to_string()).collect())
+    }
+
+    pub(super) fn failed(message: String) -> Self {
+        Self { lines: vec![message], status: Some(2), defect: None }
+    }
+
+    /// Takes status 1 of a program of the system for an error, and not for a verdict.
+    pub(super) fn as_failure(&self) -> Self {
+        Self { status: self.status.map(|status| status.max(2)), ..self.clone() }
+    }
+
     /// Returns the output of the check with this name, and notes its defect.
     pub(super) fn validated(self, name: &str) -> Self {
         let defect = if self.status.is_some() { output::defect(name, &self) } else { None };
@@ -103,10 +119,8 @@ impl Probe {
         }
     }
 
-    /// Returns the words after `key`, on the line that starts with it.
-    pub(super) fn words(&self, key: &str) -> Vec<&str> {
-        let mut lines = self.lines.iter().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        lines.find(|words| words.first() == Some(&key)).map(|words| words[1..].to_vec()).unwrap_or_default()
+    pub(super) fn unit(&self, id: &str) -> Option<Unit> {
+        self.records::<Unit>("unit").into_iter().find(|unit| unit.id == id)
     }
 }
 
@@ -120,21 +134,24 @@ pub(super) struct HostProbes {
 
 impl From<&HostResult> for HostProbes {
     fn from(result: &HostResult) -> Self {
-        let mut probes: BTreeMap<String, Probe> = BTreeMap::new();
-        let mut unfinished_lines: BTreeMap<&str, String> = BTreeMap::new();
-        for (name, line) in
-            result.stdout.iter().flat_map(|output| output.lines()).filter_map(|line| line.split_once('\t'))
+        let lines = result.stdout.iter().flat_map(|output| output.lines());
+        let mut probes = fallback::parse(lines.clone());
+        if probes.contains_key("units") {
+            // The script lacks this check.
+            probes.entry("machine".to_owned()).or_insert(Probe::passed(Vec::new()));
+        }
+        // A record that cannot be read leaves its check without a result.
+        for ProbeResult { check, status, records, messages } in
+            lines.filter_map(|line| serde_json::from_str(line).ok())
         {
-            if let Some(name) = name.strip_suffix('+') {
-                unfinished_lines.entry(name).or_default().push_str(line);
-                continue;
-            }
-            let line = unfinished_lines.remove(name).unwrap_or_default() + line;
-            let probe = probes.entry(name.to_owned()).or_default();
-            match line.strip_prefix("exit ").and_then(|status| status.parse().ok()) {
-                Some(status) => probe.status = Some(status),
-                None => probe.lines.push(line),
-            }
+            probes.insert(
+                check,
+                Probe {
+                    lines: records.iter().map(ToString::to_string).chain(messages).collect(),
+                    status,
+                    defect: None,
+                },
+            );
         }
         let failure = match probes.get("login") {
             Some(login) if login.lines == ["0"] => None,
@@ -162,7 +179,12 @@ static MISSING: Probe = Probe { lines: Vec::new(), status: None, defect: None };
 impl Probes {
     pub(super) fn run(args: &StatusArgs, platform: &Platform, timeout: Duration) -> Result<Self> {
         let limit = timeout.saturating_sub(CLOSING_TIME).max(timeout / 2);
-        let script = script(args, platform, Mode::Status, limit * 2 / 3)?;
+        let script = fallback::script(&Settings::new(
+            platform,
+            Caller::Status,
+            args.remote.commands_dir(),
+            [limit, limit * 2 / 3],
+        )?);
         let commands = local_commands(args, platform, limit * 4 / 5);
         thread::scope(|scope| {
             let start = |(area, argv)| scope.spawn(move || (area, run_local(area, argv, limit)));
@@ -179,29 +201,22 @@ impl Probes {
     }
 
     /// Runs the checks of this host alone.
-    pub(super) fn run_here(
-        args: &StatusArgs,
-        platform: &Platform,
-        host: &Host,
-        is_reporter: bool,
-        timeout: Duration,
-    ) -> Result<Self> {
-        let input = script(args, platform, Mode::Timer { host, is_reporter }, timeout / 3)?.into_bytes();
-        let roles: Vec<_> = host.roles.iter().map(|role| role.name()).collect();
-        let options =
-            RunOptions { input, max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
-        let output = process::run(Command::new("bash").args(["-s", &host.name, &roles.join(",")]), &options)
-            .context("running the checks")?;
-        let result = HostResult {
-            stdout: Some(String::from_utf8_lossy(&output.stdout).into_owned()),
-            ..HostResult::default()
-        };
-        Ok(Self { hosts: [(host.name.clone(), (&result).into())].into(), local: Vec::new() })
+    pub(super) fn run_here(prober: &Prober) -> Self {
+        let probes = prober.run().map(|(name, probe)| (name.to_owned(), probe.validated(name))).collect();
+        Self {
+            hosts: [(prober.host.clone(), HostProbes { failure: None, probes })].into(),
+            local: Vec::new(),
+        }
     }
 
     /// Returns a check of a host; an unfinished one if it printed nothing.
     pub(super) fn get(&self, host: &str, name: &str) -> &Probe {
         self.hosts.get(host).and_then(|host| host.probes.get(name)).unwrap_or(&MISSING)
+    }
+
+    /// Whether a host has run the script, which lists the workloads that its older commands do not judge.
+    pub(super) fn lists_workloads(&self, host: &str) -> bool {
+        self.hosts.get(host).is_some_and(|host| host.probes.contains_key("workloads"))
     }
 
     pub(super) fn is_reached(&self, host: &str) -> bool {
@@ -216,55 +231,6 @@ impl Probes {
 /// Returns the names of the control planes that check the whole cluster.
 pub(super) fn observers(platform: &Platform) -> Vec<&str> {
     platform.control_planes().take(OBSERVER_COUNT).map(|host| host.name.as_str()).collect()
-}
-
-/// Returns the hosts' script with its variables. `check_timeout` lets a check report a dead peer in time.
-fn script(args: &StatusArgs, platform: &Platform, mode: Mode, check_timeout: Duration) -> Result<String> {
-    let mut reduced = platform.without_addons();
-    // An off-site store is not valid without its login.
-    (reduced.cluster.backup, reduced.cluster.certificate_renewal) = (None, None);
-    let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
-    if let Some(sections) = document.as_object_mut() {
-        sections.retain(|name, _| {
-            ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
-        });
-    }
-    let calico = if platform.cluster.cni.is_some() { ",calico" } else { "" };
-    // Only the operator has a login with which to search the logs.
-    let (mode, observers, log_servers) = match mode {
-        Mode::Status => ("status", observers(platform), &[][..]),
-        Mode::Timer { host, is_reporter } => (
-            if is_reporter { "reporter" } else { "standby" },
-            host.has_role(Role::ControlPlane).then_some(host.name.as_str()).into_iter().collect(),
-            platform.logging.as_ref().map_or(&[][..], |_| &platform.endpoints.elasticsearch),
-        ),
-    };
-    let variables = [
-        ("MODE", mode),
-        ("RATES_DIR", RATES_DIR),
-        ("COMMANDS", args.remote.commands_dir()),
-        ("DOCUMENT", &document.to_string()),
-        ("CHECK_TIMEOUT", &format!("{}ms", check_timeout.as_millis())),
-        ("CONNECT_SECONDS", &format!("{:.1}", (check_timeout.as_secs_f32() * 0.6).clamp(0.1, 5.0))),
-        ("NODE_CHECKS", &format!("nodes,versions,addresses,vip,api,coredns,time{calico}")),
-        ("SOCKET", platform.load_balancing.as_ref().map_or("", |balancing| &balancing.stats_socket)),
-        (
-            "BACKUP_DIR",
-            platform.cluster.backup.as_ref().map_or("/var/backups/bareplane", |backup| &backup.dir),
-        ),
-        ("POLLER", platform.bmc_poller().map_or("", |host| &host.name)),
-    ];
-    let variables: String =
-        variables.iter().map(|(name, value)| format!("{name}={}\n", shell_word(value))).collect();
-    let vips: Vec<_> = platform.network.vips.iter().map(ToString::to_string).collect();
-    Ok(format!(
-        "#!/bin/bash\n{variables}VIPS=({})\nOBSERVERS=({})\nURLS=({})\nLOG_SERVERS=({})\nTLS_ENDPOINTS=({})\n{SCRIPT}",
-        shell_line(&vips),
-        shell_line(&observers),
-        shell_line(platform.monitoring.as_ref().map_or(&[][..], |monitoring| &monitoring.urls)),
-        shell_line(log_servers),
-        shell_line(&platform.tls_endpoints())
-    ))
 }
 
 /// Whether `status` reads the BMCs itself, since no host polls them.
@@ -342,7 +308,7 @@ fn judge_readings(metrics: &str) -> Probe {
         tempfile::NamedTempFile::new().and_then(|file| std::fs::write(&file, MACHINE_LIMITS).map(|()| file));
     let limits = match file {
         Ok(limits) => limits,
-        Err(error) => return failed_start(format!("writing a temporary file: {error}")),
+        Err(error) => return Probe::failed(format!("writing a temporary file: {error}")),
     };
     run_command(
         vec!["thresh".into(), "-q".into(), "--findings-only".into(), limits.path().into()],
@@ -358,20 +324,10 @@ fn run_command(mut argv: Vec<OsString>, input: Vec<u8>, timeout: Duration) -> Pr
     let output = catalog::command(&name.to_string_lossy())
         .and_then(|mut command| process::run(command.args(argv), &options).context("running a check"));
     match output {
-        Ok(output) => {
-            let text =
-                [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-            let status = if let ProcessExit::Code(status) = output.exit { Some(status) } else { None };
-            let lines = text.iter().flat_map(|text| text.lines()).map(str::to_owned).collect();
-            Probe { lines, status, defect: output.is_truncated.then(|| "too much output".to_owned()) }
-        }
+        Ok(output) => output.into(),
         Err(error) => {
             let hint = error.hint_text().map(|hint| format!("; {hint}")).unwrap_or_default();
-            failed_start(format!("{error}{hint}"))
+            Probe::failed(format!("{error}{hint}"))
         }
     }
-}
-
-fn failed_start(message: String) -> Probe {
-    Probe { lines: vec![message], status: Some(2), defect: None }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use platform::{Host, Role};
 use records::{Finding, Severity, Status};
 
+use super::facts::FileAge;
 use super::probes::{Probe, observers};
 use super::{Scope, Survey};
 
@@ -225,11 +226,12 @@ impl Survey<'_> {
         }
         let mut all_run = true;
         for unit in units {
-            let state = states.words(unit).first().copied().unwrap_or("unknown");
+            let found = states.unit(unit);
+            let state = found.as_ref().map_or("unknown", |found| &found.state);
             // The timers start before cluster-up has installed its later parts.
             let is_pending = self.scope != Scope::Everything
                 && unit.starts_with("bareplane-")
-                && states.words(unit).contains(&"not-found");
+                && found.as_ref().is_some_and(|found| found.is_missing);
             if state != "active" && !is_pending {
                 let state = if state == "activating" { "restarting" } else { state };
                 report
@@ -249,8 +251,8 @@ impl Survey<'_> {
 
     /// Returns the age of one of a host's files; `None` if there is none.
     pub(super) fn age(&self, host: &str, key: &str) -> Option<Duration> {
-        let seconds: i64 = self.probes.get(host, "ages").words(key).first()?.parse().ok()?;
-        Some(Duration::from_secs(seconds.max(0).unsigned_abs()))
+        let ages = self.probes.get(host, "ages").records::<FileAge>("file-age");
+        ages.iter().find(|age| age.name == key).map(|age| Duration::from_secs(age.age_s))
     }
 }
 

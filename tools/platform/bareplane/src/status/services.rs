@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cluster_records::alarms;
 use platform::Role;
 use records::{Finding, Severity, Status};
 use serde::Deserialize;
@@ -109,6 +110,12 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     let mut report = Report::new("monitoring");
     let mut reporting = 0;
     survey.probes.local("monitoring").for_each(|probe| judge_recipients(survey, probe, &mut report));
+    if let Err(zone) = super::monitor::is_working_time(survey.platform)
+        && !matches!(survey.scope, Scope::Host(_))
+    {
+        let why = format!("{zone} is no time zone, so warnings do not wait for working hours");
+        report.add(Status::Warn, "working-hours", "monitoring.notify", why, "timedatectl list-timezones");
+    }
     if survey.scope == Scope::Everything {
         survey.results(survey.platform.hosts.iter(), "ages", &mut report);
     }
@@ -165,7 +172,16 @@ fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
             Status::Fail => Finding { status: Status::Warn, ..finding },
             _ => finding,
         };
-        report.adopt(probe.records("finding").into_iter().map(soften).collect(), |_| next.clone());
+        let (silences, findings) = probe
+            .records("finding")
+            .into_iter()
+            .map(soften)
+            .partition(|finding: &Finding| finding.check == "silence");
+        report.adopt(silences, |finding| {
+            with_platform(survey, &shell_line(&["zbx-sync", "silence", &finding.target, "--end"]))
+        });
+        report.notes.append(&mut report.findings);
+        report.adopt(findings, |_| next.clone());
     }
     let Some(reason) = probe.shortfall() else { return };
     let next = with_platform(survey, "zbx-sync notify check");
@@ -218,7 +234,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
             report
                 .add(
                     Status::Fail,
-                    "backlog",
+                    alarms::BACKLOG.check,
                     host,
                     format!("logs have been waiting for {}", coarse(age)),
                     &shipper_log(survey, host),
@@ -269,14 +285,9 @@ pub(super) fn logs(survey: &Survey) -> Report {
 
 /// Reports what the shippers of a host have lost, or are not reading.
 fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
-    let samples = survey.probes.get(host, "shippers").lines.iter().filter_map(|line| line.split_once(' '));
-    let value = |name: &str| {
-        samples
-            .clone()
-            .filter(|(own_name, _)| *own_name == name)
-            .filter_map(|(_, value)| value.parse::<u64>().ok())
-            .max()
-    };
+    let samples = survey.probes.get(host, "shippers").records::<super::facts::Sample>("sample");
+    let value =
+        |name: &str| samples.iter().filter(|sample| sample.name == name).map(|sample| sample.value).max();
     let mut add = |status, check, problem: String| {
         _ = report.add(status, check, host, problem, &shipper_log(survey, host));
     };
@@ -308,7 +319,7 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
                 format!("{n} {unit} of the {logs} were")
             });
             let status = if age <= MAX_AGE { Status::Fail } else { Status::Warn };
-            add(status, "loss", format!("{loss} lost, last {} ago", coarse(age)));
+            add(status, alarms::LOSS.check, format!("{loss} lost, last {} ago", coarse(age)));
         }
         if metric("delivery_failures").is_some_and(|count| count >= 3) {
             add(
@@ -322,7 +333,7 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
         if metric("spool_full").is_some() {
             add(
                 Status::Fail,
-                "spool",
+                alarms::SPOOL.check,
                 format!("the spool of the {logs} or its disk is full, and reading pauses"),
             );
         }

@@ -3,6 +3,7 @@
 use records::Status;
 
 use super::Survey;
+use super::facts::Unit;
 use super::probes::Probe;
 use super::report::Report;
 use crate::plural;
@@ -32,26 +33,23 @@ pub(super) fn urls(survey: &Survey) -> Option<Report> {
 pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
     let (mut report, mut total) = (Report::new("pipelines"), 0);
     for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "steps", &mut report) {
-        let number = |text: &str| text.parse::<u64>().unwrap_or_default();
-        let uptime = number(&probe.words("uptime").concat());
-        for line in &probe.lines {
-            let [unit, state, kind, restarts, started_us] = line.split(' ').collect::<Vec<_>>()[..] else {
-                continue;
-            };
+        let units = probe.records::<Unit>("unit");
+        for Unit { id: unit, state, is_oneshot, restarts, running_s, .. } in &units {
             let name = unit
                 .strip_prefix("bareplane-")
                 .and_then(|name| name.strip_suffix(".service")?.split_once('.'));
             let is_started = |(pipeline, _): &(&str, &str)| {
-                probe.words(&format!("bareplane-{pipeline}.target")).first() == Some(&"active")
+                units
+                    .iter()
+                    .any(|unit| unit.id == format!("bareplane-{pipeline}.target") && unit.state == "active")
             };
             let Some((pipeline, step)) = name.filter(is_started) else { continue };
             total += 1;
-            let is_young = uptime < number(started_us) / 1_000_000 + MIN_RUN_SECONDS;
-            let why = match state {
+            let why = match state.as_str() {
                 "failed" => "it has failed",
-                _ if kind == "oneshot" => continue,
+                _ if *is_oneshot => continue,
                 "inactive" => "it is stopped",
-                _ if number(restarts) >= MIN_RESTARTS && (is_young || state == "activating") => {
+                _ if *restarts >= MIN_RESTARTS && (*running_s < MIN_RUN_SECONDS || state == "activating") => {
                     "it keeps failing"
                 }
                 _ => continue,

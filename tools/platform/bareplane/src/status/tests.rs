@@ -105,7 +105,7 @@ fn group_that_lost_messages_fails() {
 #[test]
 fn workload_fails_without_pods_and_warns_during_a_rollout() {
     let status = |kind, state: &str| {
-        workloads::problem(kind, &state.split('|').collect::<Vec<_>>(), 0).map(|(status, _)| status)
+        fallback::problem(kind, &state.split('|').collect::<Vec<_>>()).map(|(status, _)| status)
     };
     assert_eq!(status("Deployment", "2|2|2|||NewReplicaSetAvailable|||"), None);
     assert_eq!(status("Deployment", "0|||||NewReplicaSetAvailable|||"), None);

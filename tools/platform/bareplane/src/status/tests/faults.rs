@@ -6,7 +6,8 @@ use std::process::Command;
 use records::Finding;
 use serde_json::json;
 
-use super::super::probes::{SCRIPT, local_commands};
+use super::super::fallback::SCRIPT;
+use super::super::probes::local_commands;
 use super::*;
 
 const DOCUMENT: &str = r#"
@@ -31,8 +32,6 @@ tls: {cert_file: /etc/site.crt, key: "file:/etc/site.key"}
 monitoring: {psk: "env:PSK", urls: ["https://shop.lan"]}
 logging: {}
 "#;
-/// The probes that only `monitor` runs.
-const TIMER_PROBES: [&str; 2] = ["log-servers", "machine-limits"];
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -113,8 +112,9 @@ fn run_check(name: &str, fault: Option<Fault>) -> Probe {
 
 fn host_checks() -> BTreeSet<&'static str> {
     let code = SCRIPT.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let names = code.filter_map(|line| line.split_once(" probe ")?.1.split(' ').next());
-    names.filter(|name| !TIMER_PROBES.contains(name)).collect()
+    code.filter_map(|line| line.split_once(" probe ")?.1.split(' ').next())
+        .filter(|name| !name.starts_with('-'))
+        .collect()
 }
 
 /// Returns the reports, and the names of the checks on this machine.
@@ -163,6 +163,53 @@ fn no_area_passes_with_a_slow_failing_cut_or_unparsable_check() {
 }
 
 #[test]
+fn the_records_of_probe_give_the_same_verdicts() {
+    let (platform, args) = (&platform::parse(DOCUMENT).unwrap(), &Args::parse_from(["t"]).status);
+    let settings = host::Settings::new(platform, host::Caller::Status, "", [Duration::ZERO; 2]).unwrap();
+    let is_healthy_with = |broken: &str, damage: &dyn Fn(String) -> String| {
+        let output = |host: &platform::Host| {
+            let record = |(name, _): (&str, _)| {
+                let text = if name == "machine" { Vec::new() } else { healthy_output(name) };
+                let text: Vec<_> =
+                    text.iter().chain([&"exit 0".to_owned()]).map(|line| format!("{name}\t{line}")).collect();
+                let probe = fallback::parse(text.iter().map(String::as_str)).remove(name).unwrap();
+                let line = json!(host::to_record(name, probe)).to_string();
+                (if name == broken { damage(line) } else { line }) + "\n"
+            };
+            let checks = host::Prober { host: host.name.clone(), settings: settings.clone() }.checks();
+            let stdout = Some(
+                "login\t0\nlogin\texit 0\n".to_owned() + &checks.into_iter().map(record).collect::<String>(),
+            );
+            (host.name.clone(), (&HostResult { stdout, ..HostResult::default() }).into())
+        };
+        let local = ["logs", "monitoring", "kafka"].map(|area| (area, run_check(area, None))).into();
+        let probes = &Probes { hosts: platform.hosts.iter().map(output).collect(), local };
+        is_healthy(&Survey { args, platform, probes, scope: Scope::Everything }.reports())
+    };
+    assert!(is_healthy_with("", &|line| line));
+    for check in host_checks()
+        .into_iter()
+        .chain(["machine"])
+        .filter(|name| !["workloads", "applications"].contains(name))
+    {
+        assert!(
+            !is_healthy_with(check, &|line| line[..line.len() - 1].to_owned()),
+            "{check} passes when it is cut"
+        );
+        for status in ["null", "2", "137"] {
+            assert!(
+                !is_healthy_with(check, &|line| line.replacen(
+                    "\"status\":0",
+                    &format!("\"status\":{status}"),
+                    1
+                )),
+                "{check}: {status}"
+            );
+        }
+    }
+}
+
+#[test]
 fn only_commands_that_lack_a_check_keep_the_status() {
     for check in ["components", "objects", "redundancy"] {
         for (status, message, is_excused) in [
@@ -199,7 +246,8 @@ fn a_slow_check_keeps_the_alarms_of_its_area_open_and_pages_nobody() {
         (cluster, "tls", "certificates", None),
     ] {
         let reports = with_fault(scope, check, Fault::Slow);
-        let values = super::super::problems::values("cp1", &reports, &operation::Operation::None);
+        let situation = problems::Situation { operation: &operation::Operation::None, is_working_time: true };
+        let values = problems::values("cp1", &reports, &situation, &mut problems::Tracker::default());
         let [raised, list] = [0, 1].map(|index| values[index]["value"].as_str().unwrap());
         assert!(list.contains(&format!("unchecked={area}")), "{check}: {list}");
         let raised: Vec<serde_json::Value> = serde_json::from_str(raised).unwrap();

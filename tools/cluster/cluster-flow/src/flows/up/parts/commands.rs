@@ -31,6 +31,9 @@ pub(in crate::flows::up) const INSTALLED_COMMANDS: &[&str] = &[
     "kubeadm-restore",
 ];
 
+/// A host that has its commands from elsewhere need not have these; the status then uses a script.
+const STATUS_COMMANDS: &[&str] = &["bareplane"];
+
 pub(super) struct InstallCommands;
 
 impl Part<Up> for InstallCommands {
@@ -41,7 +44,8 @@ impl Part<Up> for InstallCommands {
     }
 
     fn commands(&self, run: &Run) -> Commands {
-        Commands::default().locally_if(run.options.commands.is_none() && !run.is_plan(), INSTALLED_COMMANDS)
+        let is_copying = run.options.commands.is_none() && !run.is_plan();
+        Commands::default().locally_if(is_copying, INSTALLED_COMMANDS).locally_if(is_copying, STATUS_COMMANDS)
     }
 
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
@@ -59,7 +63,8 @@ impl Part<Up> for InstallCommands {
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
         require_seed(run)?;
         up.applied.begin(run)?;
-        run.provide_commands(hosts, INSTALLED_COMMANDS)?;
+        let copied = if run.options.commands.is_none() { STATUS_COMMANDS } else { &[] };
+        run.provide_commands(hosts, &[INSTALLED_COMMANDS, copied].concat())?;
         let is_settled =
             !up.expects_change && !run.may_have_unfinished_roll() && run.hosts().new_nodes().is_empty();
         if is_settled && up.selects(&Verify) { run.start_early_traffic_check() } else { Ok(()) }

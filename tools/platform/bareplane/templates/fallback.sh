@@ -1,5 +1,5 @@
-# The checks of `bareplane status` and `monitor` on one host. They prepend the variables; the arguments are the host's
-# name and roles.
+# The checks of `bareplane status` for a host that has no `bareplane probe`: one of release 0.2.0 or before, or one without
+# any commands. Add no check here. The variables come first; the arguments are the host's name and roles.
 # Each line of output starts with the name of its probe and a tab, or with `NAME+` if the next one continues it.
 # A probe's last line is `exit STATUS`.
 # shellcheck shell=bash disable=SC2154
@@ -122,8 +122,6 @@ hardware() {
   fi
 }
 
-machine_limits() { echo '{"version": 1, "limits": [{"from": "machine"}]}' | thresh -q --findings-only - $MONITOR/readings; }
-
 # list KINDS FIELD…: prints the kind, namespace, name and these fields of each object, between bars.
 list() {
   local field template='{.kind}|{.metadata.namespace}|{.metadata.name}'
@@ -143,6 +141,12 @@ applications() { list applications.argoproj.io .status.{health,sync}.status; }
 main() {
   printf 'login\t%s\nlogin\texit 0\n' "$EUID"
   [ "$EUID" = 0 ] || return 0
+  local commands
+  commands=$(command -v cluster-verify)
+  if "${commands%/*}/bareplane" probe --help &>/dev/null; then
+    printf '%s\n' "$SETTINGS" | "${commands%/*}/bareplane" probe --host "$1"
+    return
+  fi
   probe units units
   probe ages ages
   probe disks disks
@@ -151,7 +155,6 @@ main() {
   probe operation operation
   probe firewall firewall
   [ "$2" = worker ] || probe components with_rates components components --host "$1" --timeout "${CONNECT_SECONDS}s"
-  [ ${#LOG_SERVERS[@]} = 0 ] || probe log-servers urls $AGENTS/shipper-ca.crt "${LOG_SERVERS[@]}"
   if [[ ,$2, == *,lb,* ]]; then
     probe haproxy lb-stats show --socket "$SOCKET" --timeout "$CHECK_TIMEOUT"
     probe vip vip-status "${VIPS[@]/#/--vip=}" --timeout "$CHECK_TIMEOUT"
@@ -160,11 +163,9 @@ main() {
     probe etcd with_document etcd-check check --ca $PKI/etcd/ca.crt --cert $PKI/apiserver-etcd-client.crt \
       --key $PKI/apiserver-etcd-client.key --timeout "$CHECK_TIMEOUT"
     probe nodes with_document cluster-verify run --checks "$NODE_CHECKS" --timeout "$CHECK_TIMEOUT"
-  fi
-  if [[ " ${OBSERVERS[*]} " == *" $1 "* && $MODE != standby ]]; then
     probe objects with_rates kubelets run --checks workloads,kubelets --timeout "$CHECK_TIMEOUT"
     [ ${#URLS[@]} = 0 ] || probe urls urls $AGENTS/urls-ca.crt "${URLS[@]}"
-    [ "$MODE" != status ] || probe redundancy with_document cluster-verify run --checks redundancy --timeout "$CHECK_TIMEOUT"
+    probe redundancy with_document cluster-verify run --checks redundancy --timeout "$CHECK_TIMEOUT"
     [ ${#TLS_ENDPOINTS[@]} = 0 ] || probe tls cert-expiry scan --warn 21d --crit 7d --timeout "$CHECK_TIMEOUT" "${TLS_ENDPOINTS[@]}"
     probe workloads workloads
     probe applications applications
@@ -174,7 +175,6 @@ main() {
     probe pods pods
   fi
   [ "$1" != "$POLLER" ] || probe hardware hardware
-  [[ $1 != "$POLLER" || $MODE = status ]] || probe machine-limits machine_limits
   wait
 }
 main "$@" </dev/null

@@ -1,0 +1,165 @@
+//! The subcommand `silence`: a maintenance period of Zabbix for the problems of one object.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use cli::{Context, Error, Out, Result, RunContext};
+use http_options::{ConnectionArgs, Url};
+use platform::Platform;
+use platform_options::PlatformArgs;
+use records::{Finding, Rule, Severity, Status};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::server::Server;
+
+const RULE: Rule = Rule::new(super::TOOL, "silence", Severity::Info, "");
+/// Zabbix takes no shorter period. The silence ends on time nevertheless.
+const MIN_PERIOD_SECONDS: u64 = 300;
+const MAX_DURATION: Duration = Duration::from_hours(90 * 24);
+
+#[derive(clap::Args)]
+pub(crate) struct SilenceArgs {
+    /// A host, a namespace, NAMESPACE/KIND/NAME, or one of `monitoring.urls`
+    object: String,
+    /// Length of the silence, up to 90d
+    #[arg(long = "for", value_name = "TIME", required_unless_present = "end", requires = "reason")]
+    duration: Option<cli::Duration>,
+    /// Why nobody needs to be told
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    /// End the object's silence now
+    #[arg(long, conflicts_with_all = ["duration", "reason"])]
+    end: bool,
+    /// URL of the Zabbix frontend, such as <https://zabbix.lan>
+    #[arg(long, value_name = "URL")]
+    url: Url,
+    #[command(flatten)]
+    platform: PlatformArgs,
+    /// Time limit for the whole run
+    #[arg(long, value_name = "TIME", default_value = "1m")]
+    timeout: cli::Duration,
+    #[command(flatten)]
+    access: ConnectionArgs,
+}
+
+#[derive(Deserialize)]
+struct Period {
+    maintenanceid: String,
+    /// The object, and the reason in the next line.
+    description: String,
+    active_till: String,
+}
+
+impl Period {
+    fn object(&self) -> &str {
+        self.description.lines().next().unwrap_or_default()
+    }
+
+    fn end(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(self.active_till.parse().unwrap_or_default())
+    }
+}
+
+fn name_prefix(platform: &Platform) -> String {
+    format!("{} silence ", super::object_name(platform))
+}
+
+fn periods(server: &Server, platform: &Platform) -> Result<Vec<Period>> {
+    let query = json!({"output": ["maintenanceid", "description", "active_till"], "search": {"name": name_prefix(platform)}, "startSearch": true});
+    server.query_list("maintenance.get", &query)
+}
+
+/// Returns a finding for each silence that has not ended.
+pub(super) fn active(server: &Server, platform: &Platform) -> Result<Vec<Finding>> {
+    let describe = |period: Period| {
+        let reason = period.description.split_once('\n').unwrap_or_default().1;
+        let why = format!(
+            "its problems send no message until {:.16} UTC: {reason}",
+            cli::rfc3339(period.end()).to_string().replace('T', " ")
+        );
+        Finding { why, ..RULE.finding(period.object(), Status::Warn) }
+    };
+    let mut findings: Vec<_> = periods(server, platform)?
+        .into_iter()
+        .filter(|period| period.end() > SystemTime::now())
+        .map(describe)
+        .collect();
+    findings.sort_by(|left, right| left.target.cmp(&right.target));
+    findings.dedup();
+    Ok(findings)
+}
+
+pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
+    let invalid = |reason: &str| Error::invalid("reading arguments", reason);
+    let platform = args.platform.document()?.ok_or_else(|| invalid("--platform must name a document"))?;
+    let (object, is_host) = (&args.object, platform.host(&args.object).is_some());
+    let is_url = platform.monitoring.iter().any(|monitoring| monitoring.urls.contains(object));
+    let is_name = |name: &str| {
+        !name.is_empty()
+            && name
+                .bytes()
+                .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte))
+    };
+    if !(is_host || is_url || [1, 3].contains(&object.split('/').count()) && object.split('/').all(is_name)) {
+        return Err(invalid(&format!("`{object}` is no host, namespace, workload or URL of the document"))
+            .hint("a workload is named as in shop/deployment/api"));
+    }
+    if args.duration.is_some_and(|duration| !(Duration::from_mins(1)..=MAX_DURATION).contains(&*duration)) {
+        return Err(invalid("--for takes 1m to 90d"));
+    }
+    let context = RunContext::with_timeout(*args.timeout)?;
+    let server = Server::open(&args.url, &args.access, &context)?;
+    let earlier = periods(&server, &platform)?;
+    if args.end && !earlier.iter().any(|period| period.object() == object) {
+        return Err(invalid(&format!("{object} has no silence")).hint("bareplane status lists them"));
+    }
+    if let Some((duration, reason)) = args.duration.zip(args.reason.as_ref()) {
+        create(&server, &platform, object, *duration, reason)?;
+    }
+    let outdated =
+        earlier.iter().filter(|period| period.object() == object || period.end() < SystemTime::now());
+    let ids: Vec<_> = outdated.map(|period| &period.maintenanceid).collect();
+    if !ids.is_empty() {
+        server.api.mutate::<Value>("maintenance.delete", &json!(ids)).context("ending a silence")?;
+    }
+    out.emit_findings(active(&server, &platform)?)
+}
+
+fn create(
+    server: &Server,
+    platform: &Platform,
+    object: &str,
+    duration: Duration,
+    reason: &str,
+) -> Result<()> {
+    let group_id = super::host_group_id(server, platform)?;
+    let hosts: Vec<Value> = server.query_list(
+        "host.get",
+        &json!({"output": ["hostid"], "groupids": [group_id], "filter": {"host": object}}),
+    )?;
+    let (equals, any_tag) = (0, 2);
+    let tags: Vec<_> =
+        ["object", "namespace"].map(|tag| json!({"tag": tag, "operator": equals, "value": object})).into();
+    let mut scopes = vec![json!({"groups": [{"groupid": group_id}], "tags_evaltype": any_tag, "tags": tags})];
+    // A host has problems of its own, and the cluster has others about it.
+    scopes.extend((!hosts.is_empty()).then(|| json!({"hosts": hosts})));
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    // Zabbix counts whole minutes.
+    let (start, end) = (now.as_secs() / 60 * 60 - 60, (now + duration).as_secs().div_ceil(60) * 60);
+    for (number, scope) in scopes.iter_mut().enumerate() {
+        scope["name"] = format!("{}{:x}-{number}", name_prefix(platform), now.as_micros()).into();
+        scope["description"] = format!("{object}\n{reason}").into();
+        (scope["active_since"], scope["active_till"]) = (start.into(), end.into());
+        scope["timeperiods"] =
+            json!([{"start_date": start, "period": (end - start).max(MIN_PERIOD_SECONDS)}]);
+    }
+    server
+        .api
+        .mutate::<Value>("maintenance.create", &json!(scopes))
+        .context(format!("silencing {object}"))?;
+    let query = json!({"output": ["eventid"], "groupids": [group_id], "evaltype": any_tag, "tags": tags.iter().map(|tag| json!({"tag": tag["tag"], "value": object, "operator": 1})).collect::<Value>()});
+    if hosts.is_empty() && server.query_list::<Value>("problem.get", &query)?.is_empty() {
+        cli::info(format!("{object} has no open problem now; check its spelling if you have expected one"));
+    }
+    Ok(())
+}

@@ -1,0 +1,142 @@
+//! Finds out whether Zabbix does anything with the values that it confirms.
+//!
+//! With `notify.heartbeat`, each run keeps a problem open, for which Zabbix sends a message every minute. The control planes
+//! read the newest one through the API. That covers a proxy, the server, its database, and the processes that send alerts.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
+
+use cli::{Context, Error, Result};
+use platform::{Notify, Platform};
+use serde_json::{Value, json};
+
+use super::curl;
+use super::probes::RATES_DIR;
+use super::render::zabbix_value;
+
+const MAX_PAUSE: Duration = Duration::from_mins(4);
+const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
+const CA_FILE: &str = "/etc/bareplane/agents/notify-zabbix-ca.crt";
+const CONTEXT: &str = "asking Zabbix's API";
+
+pub(super) enum Outage {
+    /// A restart of Zabbix looks the same.
+    Refusal(String),
+    /// This has lasted for minutes already.
+    NoHeartbeat(String),
+}
+
+impl Outage {
+    pub(super) fn reason(&self) -> &str {
+        let (Self::Refusal(reason) | Self::NoHeartbeat(reason)) = self;
+        reason
+    }
+}
+
+fn notify(platform: &Platform) -> Option<&Notify> {
+    platform.monitoring.as_ref()?.notify.as_ref()
+}
+
+/// The problem ends once a day, since Zabbix deletes messages only with their event.
+pub(super) fn value(platform: &Platform) -> Option<Value> {
+    notify(platform)?.heartbeat.as_ref()?;
+    let is_midnight = UNIX_EPOCH.elapsed().is_ok_and(|time| time.as_secs() % 86_400 < 70);
+    Some(zabbix_value(
+        &platform.zabbix_cluster_host(),
+        "bareplane.heartbeat",
+        if is_midnight { "0" } else { "1" },
+    ))
+}
+
+struct Api<'a> {
+    platform: &'a Platform,
+    url: String,
+    /// Whether the token goes into the request, as before release 6.4.
+    is_old: bool,
+}
+
+impl Api<'_> {
+    fn request(&self, method: &str, parameters: &Value, token: Option<&str>) -> Result<Vec<u8>> {
+        let (mut options, mut request) = (
+            curl::post(self.platform, &self.url),
+            json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}),
+        );
+        match token {
+            Some(token) if self.is_old => request["auth"] = token.into(),
+            Some(token) => options.push(("header", format!("Authorization: Bearer {token}"))),
+            None => {}
+        }
+        options.push(("max-time", "5".to_owned()));
+        curl::send(options, &request.to_string(), CA_FILE, CONTEXT)
+    }
+
+    fn call(&self, method: &str, parameters: &Value, token: Option<&str>) -> Result<Value> {
+        let mut response: Value =
+            serde_json::from_slice(&self.request(method, parameters, token)?).unavailable(CONTEXT)?;
+        let result = response.get_mut("result").map(Value::take);
+        result.ok_or_else(|| {
+            Error::unavailable(CONTEXT, response["error"]["data"].as_str().unwrap_or("no result"))
+        })
+    }
+
+    /// Returns the ID of the last heartbeat that was sent; null if there is none. The session is kept for the next run.
+    fn newest_message(&self) -> Result<Value> {
+        let query = json!({"output": ["alertid"], "filter": {"status": 1, "subject": "Heartbeat"}, "sortfield": "alertid", "sortorder": "DESC", "limit": 1,
+            "time_from": UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_sub(86_400)});
+        let session = Path::new(RATES_DIR).join("session");
+        let mut messages = fs::read_to_string(&session)
+            .context(CONTEXT)
+            .and_then(|token| self.call("alert.get", &query, Some(&token)));
+        if messages.is_err() {
+            let password =
+                platform::alerting::heartbeat_password(&curl::read_secret(PSK)?, files::sha256_hex);
+            let token = self.call(
+                "user.login",
+                &json!({"username": self.platform.heartbeat_user(), "password": password}),
+                None,
+            )?;
+            let token = token.as_str().unwrap_or_default();
+            files::replace(&session, token.as_bytes(), &files::Attributes::mode(0o600)).context(CONTEXT)?;
+            messages = self.call("alert.get", &query, Some(token));
+        }
+        Ok(messages?[0]["alertid"].clone())
+    }
+}
+
+/// Without a heartbeat, the API need not be reachable; only its own word on the database counts.
+pub(super) fn check(platform: &Platform) -> Option<Outage> {
+    let (notify, base) = (notify(platform)?, platform.endpoints.zabbix.as_ref()?.api.as_ref()?);
+    let url = format!("{}/api_jsonrpc.php", base.trim_end_matches("/api_jsonrpc.php").trim_end_matches('/'));
+    let mut api = Api { platform, url, is_old: false };
+    let response = api
+        .request("apiinfo.version", &json!({}), None)
+        .map(|bytes| String::from_utf8_lossy(&bytes).to_lowercase());
+    if response
+        .as_ref()
+        .is_ok_and(|text| text.contains("connecting to database") || text.contains("database error"))
+    {
+        return Some(Outage::Refusal("Zabbix has no connection to its database".to_owned()));
+    }
+    let seen = Path::new(RATES_DIR).join("heartbeat");
+    if notify.heartbeat.is_none() {
+        _ = fs::remove_file(seen);
+        return None;
+    }
+    let newest = response.and_then(|text| {
+        api.is_old = ["\"6.0.", "\"6.2."].iter().any(|version| text.contains(version));
+        api.newest_message()
+    });
+    // The time of the file is that of this host, whatever the server's clock says.
+    let id = newest.as_ref().ok().and_then(Value::as_str).unwrap_or_default();
+    if fs::read_to_string(&seen).ok().is_none_or(|known| !id.is_empty() && known != id) {
+        _ = fs::write(&seen, id);
+    }
+    let pause =
+        fs::metadata(seen).ok()?.modified().ok()?.elapsed().ok().filter(|pause| *pause > MAX_PAUSE)?;
+    let cause = newest.err().map(|error| format!("; {error}")).unwrap_or_default();
+    Some(Outage::NoHeartbeat(format!(
+        "no heartbeat has passed through Zabbix for {} minutes{cause}",
+        pause.as_secs() / 60
+    )))
+}

@@ -1,0 +1,155 @@
+//! The checks that run another of Bareplane's commands.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use process::RunOptions;
+
+use super::Prober;
+use crate::status::monitor::STATE_DIR;
+use crate::status::probes::{MACHINE_LIMITS, MAX_OUTPUT_BYTES, Probe, RATES_DIR};
+
+const PKI: &str = "/etc/kubernetes/pki";
+pub(super) const AGENTS_DIR: &str = "/etc/bareplane/agents";
+
+impl Prober {
+    /// Runs a program. `words` are split at blanks, and `arguments` follow them unchanged.
+    pub(super) fn command(&self, words: &str, arguments: &[&str], input: &str) -> Probe {
+        let path = format!(
+            "{}:{}:/usr/sbin:/sbin",
+            self.settings.commands,
+            std::env::var("PATH").unwrap_or_default()
+        );
+        let mut words = words.split(' ');
+        let name = words.next().unwrap_or_default();
+        let Some(program) =
+            std::env::split_paths(&path).map(|directory| directory.join(name)).find(|file| file.is_file())
+        else {
+            return Probe {
+                lines: vec![format!("{name}: command not found")],
+                status: Some(127),
+                defect: None,
+            };
+        };
+        let mut command = Command::new(program);
+        command.args(words).args(arguments).envs([
+            ("PATH", &*path),
+            ("LC_ALL", "C"),
+            ("KUBECONFIG", "/etc/kubernetes/admin.conf"),
+        ]);
+        let timeout = Duration::from_millis(self.settings.timeout_ms);
+        let options = RunOptions {
+            input: input.into(),
+            max_output_bytes: MAX_OUTPUT_BYTES,
+            ..RunOptions::with_timeout(timeout)
+        };
+        process::run(&mut command, &options)
+            .map_or_else(|error| Probe::failed(format!("{name}: {error}")), Probe::from)
+    }
+
+    fn check(&self, words: &str, arguments: &[&str]) -> Probe {
+        self.command(&format!("{words} --timeout {}ms", self.settings.check_timeout_ms), arguments, "")
+    }
+
+    fn check_document(&self, words: &str) -> Probe {
+        self.command(
+            &format!("{words} --timeout {}ms -", self.settings.check_timeout_ms),
+            &[],
+            &self.settings.document,
+        )
+    }
+
+    fn check_urls(&self, ca_name: &str, urls: &[String]) -> Probe {
+        let ca_file = format!("{AGENTS_DIR}/{ca_name}");
+        let option = ["--ca-file", &ca_file].into_iter().filter(|_| Path::new(&ca_file).exists());
+        self.check("cluster-verify urls", &urls.iter().map(String::as_str).chain(option).collect::<Vec<_>>())
+    }
+}
+
+/// Returns the option for the earlier readings, if a timer keeps them.
+fn rates(name: &str) -> String {
+    if Path::new(RATES_DIR).is_dir() { format!(" --state {RATES_DIR}/{name}") } else { String::new() }
+}
+
+pub(super) fn components(prober: &Prober) -> Probe {
+    let words = format!(
+        "cluster-verify components --timeout {}ms{}",
+        prober.settings.connect_timeout().as_millis(),
+        rates("components")
+    );
+    prober.command(&words, &["--host", &prober.host, "-"], &prober.settings.document)
+}
+
+pub(super) fn log_servers(prober: &Prober) -> Probe {
+    prober.check_urls("shipper-ca.crt", &prober.settings.log_servers)
+}
+
+pub(super) fn urls(prober: &Prober) -> Probe {
+    prober.check_urls("urls-ca.crt", &prober.settings.urls)
+}
+
+pub(super) fn haproxy(prober: &Prober) -> Probe {
+    prober.check("lb-stats show", &["--socket", &prober.settings.stats_socket])
+}
+
+pub(super) fn vip(prober: &Prober) -> Probe {
+    prober
+        .check("vip-status", &prober.settings.vips.iter().flat_map(|vip| ["--vip", vip]).collect::<Vec<_>>())
+}
+
+pub(super) fn etcd(prober: &Prober) -> Probe {
+    prober.check_document(&format!("etcd-check check --ca {PKI}/etcd/ca.crt --cert {PKI}/apiserver-etcd-client.crt --key {PKI}/apiserver-etcd-client.key"))
+}
+
+pub(super) fn nodes(prober: &Prober) -> Probe {
+    prober.check_document(&format!("cluster-verify run --checks {}", prober.settings.node_checks))
+}
+
+pub(super) fn objects(prober: &Prober) -> Probe {
+    prober.check_document(&format!("cluster-verify run --checks workloads,kubelets{}", rates("kubelets")))
+}
+
+pub(super) fn redundancy(prober: &Prober) -> Probe {
+    prober.check_document("cluster-verify run --checks redundancy")
+}
+
+pub(super) fn tls(prober: &Prober) -> Probe {
+    prober.check(
+        "cert-expiry scan --warn 21d --crit 7d",
+        &prober.settings.tls_endpoints.iter().map(String::as_str).collect::<Vec<_>>(),
+    )
+}
+
+pub(super) fn certificates(prober: &Prober) -> Probe {
+    prober.check("cert-expiry scan", &[])
+}
+
+/// Returns the scrapes of the last poll, and the findings of the poller's own run of thresh, which has the state for delays.
+pub(super) fn hardware(prober: &Prober) -> Probe {
+    let path = format!("{STATE_DIR}/readings");
+    let readings = match std::fs::read_to_string(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Probe::passed(Vec::new()),
+        Err(error) => return Probe::failed(format!("reading {path}: {error}")),
+        Ok(readings) => readings,
+    };
+    let mut probe = match std::fs::read_to_string(format!("{STATE_DIR}/findings")) {
+        Ok(findings) => Probe::passed(findings.lines().map(str::to_owned).collect()),
+        // Earlier releases did not save them.
+        Err(_) => {
+            prober.command(&format!("thresh -q --findings-only {AGENTS_DIR}/bmc-limits.yaml {path}"), &[], "")
+        }
+    };
+    probe.lines.retain(|line| !line.contains(r#""check":"scrape-up""#));
+    // Status 1 may be that of a finding that was left out.
+    probe.status = probe.status.map(|status| if status == 1 { 0 } else { status });
+    probe.lines.splice(
+        ..0,
+        readings.lines().filter(|line| line.starts_with(r#"{"record":"scrape""#)).map(str::to_owned),
+    );
+    probe
+}
+
+pub(super) fn machine_limits(prober: &Prober) -> Probe {
+    prober.command(&format!("thresh -q --findings-only - {STATE_DIR}/readings"), &[], MACHINE_LIMITS)
+}
