@@ -37,7 +37,15 @@ monitoring:
   psk: env:PSK
   urls: [https://shop.lan]
   ca_file: /etc/site-ca.crt
-  notify: {webhook: env:HOOK, mail: {server: "mail.lan:25", security: none, from: a@shop.lan, to: [b@shop.lan]}}
+  notify:
+    mail: {server: "mail.lan:25", security: none, from: a@shop.lan, to: [b@shop.lan]}
+    webhook: env:HOOK
+    webhook_format: pagerduty
+    routing_key: env:KEY
+    working_hours: mon-fri 08:00-18:00
+    repeat: 1h
+    heartbeat: {webhook: env:HOOK}
+    routes: [{name: a, namespaces: [a], areas: [etcd], level: warning, to: [c@shop.lan], webhook: env:HOOK, webhook_format: pagerduty, routing_key: env:KEY}]
 image_updates:
   image: registry.lan/updater:1
   images:

@@ -268,6 +268,7 @@ def platform_cases() -> list[Case]:
         key("monitoring.psk", "secret", agents, zabbix, "monitoring: {psk: 'file:given'}", secret=PASSWORD * 2),
         key("monitoring.ca_file", "ca", agents, zabbix, "monitoring: {ca_file: $GIVEN}"),
         key("monitoring.notify.webhook", "secret", agents, zabbix, "monitoring: {notify: {webhook: 'file:given'}}", secret=f"https://h.lan/{PASSWORD}"),
+        key("monitoring.notify.routing_key", "secret", agents, zabbix, "monitoring: {notify: {webhook_format: pagerduty, routing_key: 'file:given'}}"),
         key("logins.*.ca_file", "ca", agents, zabbix, "logins: {zabbix: {ca_file: $GIVEN}}"),
         *login("mail", agents, zabbix, mail),
         *login("bmc", agents, zabbix, bmc % "kind: redfish"),
@@ -384,6 +385,9 @@ EXEMPT = {
     ],
     "it is read only after Zabbix has taken values, by the same group of options as in zbx-sync": [
         f"zbx-send {name}" for name in ("--header", "--password", "--token")
+    ],
+    "zbx-sync reads it only after Zabbix has responded, as it reads the webhook and the key of notify itself": [
+        f"platform monitoring.notify.{name}" for name in ("heartbeat.webhook", "routes.*.webhook", "routes.*.routing_key")
     ],
     "it is the schema of a message's key": ["kafka-relay --key-schema", "stream-agg --key-schema"],
 }  # fmt: skip

@@ -70,7 +70,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "tabular",
         ],
     ),
-    ("jiff", &["record-clean", "event-windows", "pipeline", "log-lines"]),
+    ("jiff", &["record-clean", "event-windows", "pipeline", "log-lines", "bareplane"]),
     ("object", &["image-packages"]),
     ("rawzip", &["image-packages", "java-app"]),
     ("parquet", &["lake", "tabular"]),

@@ -15,7 +15,8 @@ export PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$PATH PYTHONPATH=$ROOT/tests/standins
 
 CONTROL_PLANE_SANS=10.77.0.100 CONTROL_PLANE_API_FLAGS=(--bind-address=0.0.0.0 --kubelet-preferred-address-types=InternalIP)
 CONTROL_PLANE_MANAGER_FLAGS=(--kube-api-qps=200 --kube-api-burst=400)
-rm -rf /etc/kubernetes && control_plane_up /etc/kubernetes 6443 || fail "the control plane does not come up"
+rm -rf /etc/kubernetes
+control_plane_up /etc/kubernetes 6443 || fail "the control plane does not come up"
 kube-scheduler --kubeconfig $KUBECONFIG --leader-elect=false --bind-address=127.0.0.1 >scheduler.log 2>&1 &
 kubectl proxy >/dev/null &
 within 60 is_listening 8001

@@ -33,7 +33,7 @@ within 300 has_pings 2
 
 since=$EPOCHSECONDS
 case $1 in
-  database) postgres_stop zabbix/db ;;
+  database) postgres_stop "$ZABBIX/db" ;;
   alerters) alerters | xargs kill -STOP ;;
   server) zabbix_server_down "$ZABBIX" ;;
 esac

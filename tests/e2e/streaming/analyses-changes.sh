@@ -39,7 +39,7 @@ assert_run() {
   [ "$failed" = "$*" ] || { grep -v '"status":"pass"\|^{"record":"\(la\|step\|change\)' tasks.log | tail -n 30 | cut -c1-500 && fail "these tasks have failed: $failed"; }
 }
 assert_remedy() { grep -q -- "$1" tasks.log || fail "no task says: $1"; }
-edit() { cp pipeline.yaml before.yaml && sed -i "$@" pipeline.yaml && ! cmp -s before.yaml pipeline.yaml || fail "nothing to edit: $*"; }
+edit() { cp pipeline.yaml before.yaml && sed -i "$@" pipeline.yaml; ! cmp -s before.yaml pipeline.yaml || fail "nothing to edit: $*"; }
 RESULTS=(revenue methods pages shortages)
 
 edited_aggregate() { edit 's/sum(amount) AS paid/max(amount) AS paid/'; }

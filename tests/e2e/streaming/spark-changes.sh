@@ -91,7 +91,7 @@ proved "after a new column and an edit, all results follow, and a lake deletes t
 sell() { echo "{\"shop\": \"$2\", \"amount\": $3, \"at\": $((1767225600 + $4 * 60))}" | kcat -b "$KAFKA" -P -t sales -p "$1"; }
 assert_hours() { [ "$(results hours | jq -r '"\(.shop) \(.n)"' | xargs)" = "$*" ] || fail "the results are $(results hours)"; }
 load() { expect 0 warehouse-load apply --pipeline pipeline.yaml --step "$@"; }
-assert_loaded() { load beside --until end && [ "$(pg 'SELECT shop, n FROM hours ORDER BY 1' | tr '|' ' ' | xargs)" = "$*" ] || fail "the warehouse differs"; }
+assert_loaded() { load beside --until end; [ "$(pg 'SELECT shop, n FROM hours ORDER BY 1' | tr '|' ' ' | xargs)" = "$*" ] || fail "the warehouse differs"; }
 sell 0 a 10 0 && sell 0 a 20 1 && sell 0 gone 1 2 && sell 0 z 1 300 && expect 0 run_query hours
 sell 1 a 40 3 && expect 0 run_query hours && assert_hours a 30 gone 1 z 1
 [ "$(kcat -b "$KAFKA" -Ceq -t sales.reject | jq .amount)" = 40 ] || fail "the late row is not kept"

@@ -27,7 +27,7 @@
 //! $ cluster-verify run --objects cluster.json --checks nodes,addresses platform.yaml >findings || echo "status $?"
 //! status 1
 //! $ grep -v '"status":"pass"' findings
-//! {"record":"finding","tool":"cluster-verify","target":"w2","check":alarms::NODE_READY.check,"status":"fail",[..]"current":"NodeStatusUnknown: Kubelet stopped posting node status.","want":"ready",[..]
+//! {"record":"finding","tool":"cluster-verify","target":"w2","check":"node-ready","status":"fail",[..]"current":"NodeStatusUnknown: Kubelet stopped posting node status.","want":"ready",[..]
 //! {"record":"finding","tool":"cluster-verify","target":"w1","check":"node-address","status":"fail",[..]"current":"10.77.0.131","want":"10.77.0.31",[..]
 //! ```
 //!

@@ -7,7 +7,7 @@
 //! - access and error logs of nginx, ingress-nginx and Apache; haproxy
 //! - syslog (RFC 3164 and 5424), from the network and from files
 //! - Spring Boot, Python and `PostgreSQL`
-//! - stack traces of Java, Python, Go, .NET, Ruby and Node: all lines are one event
+//! - stack traces of Java, Python, Go, .NET, Ruby, PHP and Node: all lines are one event
 //!
 //! Any other line becomes an event with the line as its message, and with the time and level of its header, as in
 //! the logs of etcd, `CoreDNS`, keepalived and Log4j. No line is refused. Colour codes are removed.

@@ -31,9 +31,13 @@ hardening: {}
 # A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key.
 monitoring:
   psk: file:/etc/bareplane/zabbix.psk
-  # Who is told of a problem. `webhook: env:NAME` posts to a chat or a pager.
+  # Who is told of a problem. `webhook: env:NAME` and `webhook_format` post to a chat or a pager.
   notify:
     mail: {server: "mail.lan:587", from: zabbix@shop.lan, to: [oncall@shop.lan]}
+    # A critical problem is sent again until somebody acknowledges it.
+    repeat: 1h
+    # The control planes report it if Zabbix stops sending messages.
+    heartbeat: {}
   # Your own sites, such as https://shop.lan/health.
   urls: []
 

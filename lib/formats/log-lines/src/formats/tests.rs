@@ -204,6 +204,6 @@ fn pgbouncer_and_clickhouse_have_levels() {
         ),
         ("info", "2026.01.31 12:00:00.456789 [ 1 ] {} <Information> Application: Ready for connections."),
     ] {
-        assert_fields(line, &json!({"level": level}));
+        assert_fields(line, &json!({"log.level": level}));
     }
 }

@@ -28,7 +28,7 @@ fn summary(probe: &Probe) -> Option<String> {
 /// Whether the control planes have a cluster-verify that does not judge Deployments and their like, or none.
 pub(super) fn has_older_commands(survey: &Survey) -> bool {
     let results = survey.observations("objects");
-    results.iter().any(|(host, _)| survey.probes.lists_workloads(host))
+    results.iter().any(|(host, probe)| survey.probes.lists_workloads(host) || probe.has_result())
         && results.iter().all(|(_, probe)| summary(probe).is_none())
 }
 

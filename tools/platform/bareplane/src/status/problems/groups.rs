@@ -15,6 +15,7 @@ use crate::plural;
 /// The runs after its last growth for which a group takes any problem of its kind.
 const OPEN_RUNS: u32 = 15;
 const MAX_NAMED: usize = 60;
+const MAX_POWER: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause<'a> {
@@ -119,15 +120,18 @@ pub(super) fn listing(members: &[&Problem]) -> String {
 }
 
 impl Group<'_> {
-    /// Returns an ID for each power of ten that its size has reached, since a group that grows tenfold is news.
-    pub(super) fn ids(&self) -> Vec<String> {
+    /// Returns an ID for each power of ten that its size has reached, since a group that grows tenfold is news. The last
+    /// is that of its alarm, also while it shrinks.
+    pub(super) fn ids(&self, tracker: &Tracker) -> Vec<String> {
         let first = group_id(&self.cause, self.is_urgent);
-        let larger = (1..=self.members.len().max(1).ilog10())
-            .map(|power| problem::id(&first, &power.to_string(), self.is_urgent));
-        std::iter::once(first.clone()).chain(larger).collect()
+        let larger = (1..=MAX_POWER).map(|power| problem::id(&first, &power.to_string(), self.is_urgent));
+        let mut ids: Vec<_> = std::iter::once(first.clone()).chain(larger).collect();
+        let raised = ids.iter().rposition(|id| tracker.is_raised(id)).unwrap_or_default();
+        ids.truncate(raised.max(self.members.len().max(1).ilog10() as usize) + 1);
+        ids
     }
 
-    pub(super) fn notice(&self) -> Notice {
+    pub(super) fn notice(&self, tracker: &Tracker) -> Notice {
         let namespaces: BTreeSet<_> = self.members.iter().filter_map(|member| member.namespace()).collect();
         let impact = impact(&self.members, self.is_urgent);
         let (check, object, title) = match self.cause {
@@ -146,7 +150,7 @@ impl Group<'_> {
         };
         let runs = self.members.iter().filter_map(|member| member.runs()).min().unwrap_or(1);
         Notice {
-            id: self.ids().pop().unwrap_or_default(),
+            id: self.ids(tracker).pop().unwrap_or_default(),
             text: format!(
                 "{}: {check}: {title}{}\nnext: bareplane status platform.yaml",
                 level(self.is_urgent),

@@ -135,8 +135,8 @@ fn decide(problems: &[Problem], situation: &Situation, tracker: &mut Tracker) ->
             overflow.iter().filter(|problem| problem.is_urgent() == is_urgent).copied().collect();
         groups.extend((!members.is_empty()).then_some(Group { cause: Cause::Overflow, is_urgent, members }));
     }
-    let of_groups: Vec<_> = groups.iter().map(Group::notice).collect();
-    let group_ids = groups.iter().flat_map(Group::ids).collect();
+    let of_groups: Vec<_> = groups.iter().map(|group| group.notice(tracker)).collect();
+    let group_ids = groups.iter().flat_map(|group| group.ids(tracker)).collect();
     let mut notices: Vec<_> =
         single.iter().map(|problem| notice(problem, &stranded)).chain(of_groups).collect();
     let is_kept = tracker.is_kept;

@@ -139,7 +139,7 @@ fn a_problem_that_comes_and_goes_is_one_problem() {
 }
 
 #[test]
-fn one_cause_sends_one_message_whatever_the_pace() {
+fn one_cause_sends_one_message_and_another_when_it_reaches_a_hundred() {
     let site = ["urls url shop".to_owned()];
     for (namespaces, suffix, cause) in
         [(40, " registry/r.lan", "pulled from r.lan"), (40, "", "40 namespaces"), (1, "", "in 1 namespace")]
@@ -150,11 +150,11 @@ fn one_cause_sends_one_message_whatever_the_pace() {
             messages.extend(history.run(4, &[&workloads(0..count, namespaces, suffix)[..], &site].concat()));
         }
         assert!(
-            messages.len() == 2 && messages[0].starts_with("shop") && messages[1].contains(cause),
+            messages.len() == 3 && messages[0].starts_with("shop") && messages[1].contains(cause),
             "{messages:?}"
         );
         assert!(history.run(9, &[&workloads(0..2, namespaces, suffix)[..], &site].concat()).is_empty());
-        assert_eq!(history.run(4, &HEALTHY).len(), 2);
+        assert_eq!(history.run(4, &HEALTHY).len(), 3);
     }
     let stranded = [workloads(0..30, 30, " node/w2"), vec!["nodes node-ready w2".to_owned()]].concat();
     assert_eq!(History::new().run(20, &stranded), ["30 workloads are down: w2 is not ready"]);
