@@ -14,7 +14,7 @@ from kubelet import call, stamp
 
 GROUPS = {"apps/v1": "Deployment StatefulSet DaemonSet", "batch/v1": "Job CronJob", "policy/v1": "PodDisruptionBudget", "autoscaling/v2": "HorizontalPodAutoscaler"}
 SELECTOR = {"matchLabels": {"app": "app"}}
-MINUTES = 15
+MINUTES = 16
 #: The minute at which running workloads are changed or broken.
 LATER = 2
 OUTAGE_SECONDS = 300

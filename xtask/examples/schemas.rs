@@ -18,6 +18,8 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<base_image_records::Audit>("audit"),
         named_schema::<base_image_records::AuditFinding>("audit-finding"),
         named_schema::<base_image_records::Base>("base"),
+        named_schema::<base_image_records::HostImage>("host-image"),
+        named_schema::<base_image_records::Machine>("machine"),
         named_schema::<base_image_records::ImageBuilderRequest>("image-builder-request"),
         named_schema::<base_image_records::PodImage>("pod-image"),
         named_schema::<base_image_records::SmallerPolicy>("smaller-policy"),

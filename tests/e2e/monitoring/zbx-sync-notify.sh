@@ -117,6 +117,6 @@ for version in 6.0 7.0; do
   proved "$version: a disabled action is found, and without the key our objects go"
   zabbix_down "$zabbix"
 done
-cp posts "$OUT"; cp posts /tmp/posts #DEBUG
+cp posts "$OUT"
 assert_records 'map(select(.status == "PROBLEM" and (.text | contains("test")))) | length == 2'
 proved "the webhook gets each problem as JSON"

@@ -28,7 +28,8 @@ if [ "$1" = server ]; then
 fi
 reporter_runs &
 has_pings() { [ "$(wc -l <pings)" -ge "$1" ]; }
-within 300 has_pings 2
+# A heartbeat that the host cannot read would be reported by now.
+within 600 has_pings 7
 ! has_message '.subject | test("Zabbix does not|Heartbeat")' || fail "$1: a message, although Zabbix works"
 
 since=$EPOCHSECONDS

@@ -1,4 +1,4 @@
-//! Reads the chassis power state and faults, and the DCMI power consumption.
+//! Reads the chassis power state and faults, and the DCMI power consumption, and switches the power.
 
 use monitoring_records::{Health, Metric};
 
@@ -18,6 +18,36 @@ const CHASSIS_FAULTS: [(usize, u8, &str, Health); 7] = [
 ];
 /// The DCMI group extension ID, which starts every DCMI request and response.
 const DCMI_GROUP_ID: u8 = 0xdc;
+
+impl Bmc<'_> {
+    /// Returns whether the machine is switched on.
+    ///
+    /// # Errors
+    /// Fails if the BMC does not say.
+    pub fn is_power_on(&mut self) -> Result<bool> {
+        let status = self.request(NETFN_CHASSIS, 0x01, &[])?;
+        status.first().map(|power| power & 1 == 1).ok_or_else(|| Error::protocol("no status in its answer"))
+    }
+
+    /// Switches the machine on, or off without a shutdown. It needs the privilege of an operator.
+    ///
+    /// # Errors
+    /// Fails if the BMC refuses.
+    pub fn set_power(&mut self, is_on: bool) -> Result<()> {
+        self.request(NETFN_CHASSIS, 0x02, &[is_on.into()]).map(drop)
+    }
+
+    /// Returns the bytes of Get System GUID. Vendors differ in their order.
+    ///
+    /// # Errors
+    /// Fails if the BMC does not say.
+    pub fn system_guid(&mut self) -> Result<[u8; 16]> {
+        self.request(crate::bmc::NETFN_APP, 0x37, &[])?
+            .first_chunk()
+            .copied()
+            .ok_or_else(|| Error::protocol("no GUID in its answer"))
+    }
+}
 
 /// Reads the power state and the chassis health.
 pub(crate) fn read_status(bmc: &mut Bmc) -> Result<Vec<Metric>> {

@@ -93,6 +93,17 @@ struct Session {
     is_unconfirmed: bool,
 }
 
+/// The response to [`Bmc::exchange`].
+#[derive(Clone, Debug)]
+pub struct Reply {
+    /// The HTTP status.
+    pub status: u16,
+    /// The version of the resource, if the BMC has sent one.
+    pub etag: Option<String>,
+    /// The text of the body.
+    pub body: String,
+}
+
 /// A session that outlives its [`Bmc`].
 #[derive(Clone, Serialize, Deserialize)]
 pub struct OpenSession {
@@ -318,6 +329,30 @@ impl<'a> Bmc<'a> {
             request = Request::get(&format!("{}{location}", self.url)).header("accept", "application/json");
         }
         Err(Error::new("protocol", FaultKind::Invalid, "it redirects too often"))
+    }
+
+    /// Sends one request, and returns its response whatever the status. The caller decides on a retry.
+    ///
+    /// # Errors
+    /// Fails if there is no response.
+    pub fn exchange(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+        etag: Option<&str>,
+    ) -> Result<Reply> {
+        let mut request =
+            Request::new(method, &format!("{}{path}", self.url)).header("accept", "application/json");
+        if let Some(body) = body {
+            request = request.header("content-type", "application/json").body(body.to_string());
+        }
+        if let Some(etag) = etag {
+            request = request.header("if-match", etag);
+        }
+        let response = self.send(&self.authenticated(request))?;
+        let (status, etag) = (response.status(), response.header("etag").map(str::to_owned));
+        Ok(Reply { status, etag, body: response.text(MAX_RESOURCE_BYTES).unwrap_or_default() })
     }
 
     /// Adds the session token or the basic authentication header to a request.

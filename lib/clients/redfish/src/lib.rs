@@ -32,7 +32,7 @@ mod tree;
 mod vendor;
 mod walk;
 
-pub use bmc::{Auth, Bmc, ConnectOptions, LOGOUT_TIMEOUT, OpenSession, base_url};
+pub use bmc::{Auth, Bmc, ConnectOptions, LOGOUT_TIMEOUT, OpenSession, Reply, base_url};
 pub use collect::collect;
 pub use error::{Error, Result};
 pub use fuzz::fuzz;

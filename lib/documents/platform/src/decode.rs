@@ -3,6 +3,7 @@
 //! An invalid field is reported and replaced with an empty value, so that [`check`](crate::check) can still
 //! validate the rest. Such a partial model is never returned to callers.
 
+mod install;
 mod node_groups;
 mod operation;
 mod protection;
@@ -43,6 +44,7 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let packages = keys.optional("packages", operation::decode_packages).unwrap_or_default();
     let maintenance = keys.optional("maintenance", operation::decode_maintenance).unwrap_or_default();
     let firewall = keys.optional("firewall", protection::decode_firewall);
+    let host_image = keys.optional("host_image", install::decode_host_image);
     let hardening = keys.optional("hardening", protection::decode_hardening);
     let tls = keys.optional("tls", protection::decode_tls);
     let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
@@ -63,6 +65,7 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
         maintenance,
         firewall,
         hardening,
+        host_image,
         tls,
         endpoints,
         logins,
@@ -341,6 +344,8 @@ fn decode_host(field: &Field, host_defaults: &Defaults) -> Host {
         interface: None,
         priority: None,
         bmc: None,
+        uuid: None,
+        install: None,
         labels: BTreeMap::new(),
         os: host_defaults.os.clone(),
         kubernetes: None,
@@ -355,6 +360,8 @@ fn decode_host(field: &Field, host_defaults: &Defaults) -> Host {
     host.interface = keys.optional("interface", rules::interface);
     host.priority = keys.optional("priority", |f| f.integer(1..=254));
     host.bmc = keys.optional("bmc", decode_bmc);
+    host.uuid = keys.optional("uuid", install::decode_uuid);
+    host.install = keys.optional("install", install::decode_install);
     host.labels = keys.optional_or("labels", BTreeMap::new(), decode_labels);
     host.os = keys.optional("os", rules::config_token).or(host.os);
     host.kubernetes = keys.optional("kubernetes", rules::kubernetes_version);

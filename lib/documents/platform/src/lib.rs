@@ -11,6 +11,7 @@ mod check;
 mod decode;
 mod defaults;
 mod derive;
+pub mod install;
 mod model;
 mod node_groups;
 mod operation;

@@ -46,6 +46,9 @@ pub struct Platform {
     /// Hardening of the hosts' operating system; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hardening: Option<crate::Hardening>,
+    /// The operating system for the hosts with `install`; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_image: Option<crate::install::HostImage>,
     /// The certificate of what the platform publishes; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<crate::Tls>,
@@ -70,7 +73,7 @@ pub struct Platform {
 }
 
 classes!(Platform {
-    AtOnce: version, defaults, hosts, packages, maintenance, firewall, hardening, endpoints, logins,
+    AtOnce: version, defaults, hosts, packages, maintenance, firewall, hardening, host_image, endpoints, logins,
         monitoring, logging, addons, image_updates, load_balancing;
     Rolling: cluster, network, tls;
 });
@@ -519,6 +522,12 @@ pub struct Host {
     pub priority: Option<u8>,
     /// The host's management controller (BMC); null if it has none.
     pub bmc: Option<Bmc>,
+    /// The UUID of the machine's firmware; absent if it is not pinned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uuid: Option<String>,
+    /// The disks and links for an installation; absent if the host gets its system elsewhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub install: Option<crate::install::Install>,
     /// Arbitrary labels for selecting the host.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
@@ -535,7 +544,7 @@ pub struct Host {
 }
 
 classes!(Host {
-    AtOnce: name, priority, bmc, os, ssh;
+    AtOnce: name, priority, bmc, uuid, install, os, ssh;
     Rolling: labels, kubernetes;
     Downtime: interface;
     Impossible: roles, ip, ip6;

@@ -220,6 +220,9 @@ impl Platform {
         let join = |path: &str| directory.join(path).to_string_lossy().into_owned();
         let mut paths: Vec<&mut String> = self.cluster.kubeadm.extra.iter_mut().collect();
         paths.extend(self.cluster.cni.as_mut().and_then(|cni| cni.manifest.as_mut()));
+        if let Some(image) = &mut self.host_image {
+            paths.extend(image.directory.iter_mut().chain([&mut image.authorized_keys]));
+        }
         let sources = self.packages.kubernetes.iter_mut().chain(&mut self.packages.docker);
         paths.extend(sources.filter_map(|source| source.key.as_mut()));
         for ssh in self.hosts.iter_mut().map(|host| &mut host.ssh).chain([&mut self.defaults.ssh]) {

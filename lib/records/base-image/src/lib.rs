@@ -9,10 +9,12 @@ mod audit;
 mod base;
 mod iam;
 mod image_builder;
+mod machine;
 mod pod_image;
 
 pub use audit::{AcceptedValues, Audit, AuditFinding, AuditTargetKind, Remedy, SettingSyntax};
 pub use base::{Base, BaseState, PackageUpdate};
 pub use iam::{Access, SmallerPolicy};
 pub use image_builder::ImageBuilderRequest;
+pub use machine::{HostImage, Machine, MachineDisk, MachineInterface};
 pub use pod_image::PodImage;

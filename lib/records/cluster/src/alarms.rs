@@ -124,6 +124,8 @@ alarms! {
     CRASH_LOOP = "crash-loop" { delay: AGED, is_recurring: true }
     /// A job has failed, or gets no pod.
     JOB_FAILED = "job-failed" { delay: AGED }
+    /// A cron job has not succeeded for too long.
+    CRON_JOB_OVERDUE = "cronjob-overdue" { delay: AGED }
     /// A job does not end.
     JOB_RUNNING = "job-running" { delay: AGED }
 }

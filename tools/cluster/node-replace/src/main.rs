@@ -36,7 +36,9 @@
 //!   member cannot be identified; and, unless you use `--force`, if nothing would
 //!   recreate some of its pods, or the node does not answer, so that its pods
 //!   cannot confirm that they have stopped. It is `other-target` if the journal was
-//!   written for another cluster or node, or no node has an address of the platform
+//!   written for another cluster or node, or no node has an address of the platform.
+//!   With `--force`, bmc-control(1) asks the host's BMC, if it has one. Unless the machine is
+//!   off, that is a warning, or with `--if-on stop` the error `power`
 //! - cordon: no new pods are scheduled on the node
 //! - drain: evicts the pods, retries while a `PodDisruptionBudget` prevents it, and
 //!   waits until they are gone. Pods of daemon sets and static pods stay. With
@@ -94,6 +96,7 @@ mod cluster;
 mod guard;
 mod journal;
 mod next_steps;
+mod power;
 mod volumes;
 
 use std::path::PathBuf;
@@ -152,6 +155,9 @@ struct ReplaceArgs {
     /// Also delete pods that nothing recreates, and those of a node that does not answer
     #[arg(long)]
     force: bool,
+    /// With --force, what to do unless the host's BMC confirms that it is off
+    #[arg(long, value_name = "ACTION", default_value = "warn")]
+    if_on: power::IfOn,
     /// Delete the claims of the node's local volumes, so that their pods start elsewhere without their data
     #[arg(long)]
     delete_local_volumes: bool,
@@ -191,6 +197,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if is_undo { "undo" } else { "guard" },
             &mut cli::StepReporter::new(out),
         );
+    }
+    let is_pending = !is_undo && journal.as_ref().is_none_or(|journal| journal.state != State::Finished);
+    if is_pending && let Err(refusal) = power::check(options, host) {
+        return apply::report_refusal(&refusal, "guard", &mut cli::StepReporter::new(out));
     }
     let connect = || ClusterClient::new(options, &platform, host);
     match (&args.command, journal) {

@@ -7,7 +7,7 @@ use super::Validator;
 use crate::model::Role;
 
 impl Validator<'_> {
-    /// Checks that no two hosts share a name or an address.
+    /// Checks that no two hosts share a name, a machine or an address.
     pub(super) fn check_unique_hosts(&self) {
         let mut indexes_by_name: HashMap<&str, usize> = HashMap::new();
         for (n, host) in self.platform.hosts.iter().enumerate().filter(|(_, host)| !host.name.is_empty()) {
@@ -17,6 +17,12 @@ impl Validator<'_> {
                     self.report(format!("hosts[{n}].name"), message);
                 }
                 None => drop(indexes_by_name.insert(&host.name, n)),
+            }
+        }
+        let hosts = &self.platform.hosts;
+        for (n, uuid) in hosts.iter().enumerate().filter_map(|(n, host)| Some((n, host.uuid.as_ref()?))) {
+            if let Some(first) = hosts[..n].iter().find(|other| other.has_uuid(uuid)) {
+                self.report(format!("hosts[{n}].uuid"), format!("{} is the same machine", first.name));
             }
         }
         let mut paths_by_address: HashMap<IpAddr, String> = HashMap::new();

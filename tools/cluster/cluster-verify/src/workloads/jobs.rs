@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster_records::alarms::{JOB_FAILED, JOB_RUNNING};
+use cluster_records::alarms::{CRON_JOB_OVERDUE, JOB_FAILED, JOB_RUNNING};
 use kubernetes::Condition;
 use records::{Finding, Severity};
 use serde::Deserialize;
@@ -135,13 +135,13 @@ fn check_schedule(CronJob { metadata, spec, status }: &CronJob, clock: Clock) ->
             format!("its run of {time} did not succeed"),
         )),
         (_, true) if scheduled > patience => Some(warning(
-            "cronjob-overdue",
+            CRON_JOB_OVERDUE.check,
             &target,
             "it has not been started, although its schedule was due",
         )),
-        (_, false) if spec.concurrency_policy != "Forbid" && succeeded > scheduled + patience => {
-            Some(warning("cronjob-overdue", &target, "it is started again and again, but no run succeeds"))
-        }
+        (_, false) if spec.concurrency_policy != "Forbid" && succeeded > scheduled + patience => Some(
+            warning(CRON_JOB_OVERDUE.check, &target, "it is started again and again, but no run succeeds"),
+        ),
         _ => None,
     }
 }

@@ -82,7 +82,7 @@ impl Api<'_> {
 
     /// Returns the ID of the last heartbeat that was sent; null if there is none. The session is kept for the next run.
     fn newest_message(&self) -> Result<Value> {
-        let query = json!({"output": ["alertid"], "filter": {"status": 1, "subject": "Heartbeat"}, "sortfield": "alertid", "sortorder": "DESC", "limit": 1,
+        let query = json!({"output": ["alertid"], "filter": {"status": 1}, "search": {"subject": "Heartbeat"}, "sortfield": "alertid", "sortorder": "DESC", "limit": 1,
             "time_from": UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_sub(86_400)});
         let session = Path::new(RATES_DIR).join("session");
         let mut messages = fs::read_to_string(&session)

@@ -170,8 +170,13 @@ fn the_records_of_probe_give_the_same_verdicts() {
         let output = |host: &platform::Host| {
             let record = |(name, _): (&str, _)| {
                 let text = if name == "machine" { Vec::new() } else { healthy_output(name) };
-                let summary = Finding { check: "workloads".into(), status: Status::Pass, ..Finding::default() };
-                let text = if name == "objects" { vec![json!(summary.with_current("1 of 1")).to_string()] } else { text };
+                let summary =
+                    Finding { check: "workloads".into(), status: Status::Pass, ..Finding::default() };
+                let text = if name == "objects" {
+                    vec![json!(summary.with_current("1 of 1")).to_string()]
+                } else {
+                    text
+                };
                 let text: Vec<_> =
                     text.iter().chain([&"exit 0".to_owned()]).map(|line| format!("{name}\t{line}")).collect();
                 let probe = fallback::parse(text.iter().map(String::as_str)).remove(name).unwrap();
