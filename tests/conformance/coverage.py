@@ -17,6 +17,9 @@ ROOT = Path(__file__).resolve().parents[2]
 
 # Commands that look as if a suite applied to them, and why it does not.
 NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {
+    ("bmc-control", ChangeCommand): "it switches a machine, and has no objects or undo; base-image/bmc-control repeats and interrupts it",
+    ("host-install", ChangeCommand): "it needs real disks, and has no undo; slow-oracles/bare-metal checks ownership, interruption and the second run",
+    ("host-up", ChangeCommand): "it passes on the changes of the commands that it runs",
     ("ci-render", ChangeCommand): "it renders one whole file; its change record is the diff that --check prints",
     ("cluster-flow", ChangeCommand): "it passes on the changes of the commands that a flow runs",
     ("cluster-verify", ScheduledCommand): "every run prints all problems; --state only has recent counters",

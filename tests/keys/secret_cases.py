@@ -368,6 +368,7 @@ EXEMPT = {
         *(f"kubeadm-{tool} --etcd-{part}" for tool in ("init", "reconfigure") for part in ("ca", "cert", "key")),
         "platform load_balancing.ca_file",
     ],
+    "it has public keys, which ssh-keygen reads": ["platform host_image.authorized_keys"],
     "ssh opens it": ["platform defaults.ssh.key", "platform hosts.*.ssh.key"],
     "the build gets its bytes, whatever they are": ["img-build --secret"],
     "another of our commands or kubectl writes it": [

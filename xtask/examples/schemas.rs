@@ -12,6 +12,7 @@ fn main() -> serde_json::Result<()> {
 }
 
 /// Lists every record type. Commands use these names in `reads` and `writes` of their Cargo.toml.
+#[expect(clippy::too_many_lines, reason = "a table")]
 fn records() -> BTreeMap<&'static str, Schema> {
     BTreeMap::from([
         named_schema::<base_image_records::Access>("access"),
@@ -33,6 +34,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<cluster_records::RollStatus>("roll"),
         named_schema::<cluster_records::EtcdRestore>("etcd-restore"),
         named_schema::<cluster_records::NetworkSize>("network-size"),
+        named_schema::<cluster_records::Artifact>("artifact"),
         named_schema::<cluster_records::Download>("download"),
         named_schema::<cluster_records::NodeIdentity>("node-identity"),
         named_schema::<cluster_records::SshResult>("ssh-result"),

@@ -19,6 +19,36 @@ pub struct Download {
     pub verified_by: Verification,
 }
 
+/// Something that a mirror must have for a platform document.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "artifact")]
+pub struct Artifact {
+    /// What it is.
+    pub kind: ArtifactKind,
+    /// Its name; for an image, the whole reference.
+    pub name: String,
+    /// Its version, tag or digest; null for the newest of its repository.
+    pub version: Option<String>,
+    /// Its registry or chart repository; for a package kubernetes, docker or distribution. Null if the name has it.
+    pub source: Option<String>,
+    /// The key of the document that leads to it.
+    pub needed_by: String,
+}
+
+/// The kind of an artifact.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ArtifactKind {
+    /// A container image.
+    Image,
+    /// A Helm chart.
+    Chart,
+    /// A package of the operating system.
+    Package,
+}
+
 /// The source of an expected fingerprint or checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

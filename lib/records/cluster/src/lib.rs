@@ -23,7 +23,7 @@ pub use applied::{AppliedChange, AppliedDocument, ChangeSummary};
 pub use calico::{CalicoSetting, CalicoState};
 pub use certificate::Certificate;
 pub use credentials::Credentials;
-pub use download::{Download, Verification};
+pub use download::{Artifact, ArtifactKind, Download, Verification};
 pub use etcd::{EtcdBackup, EtcdMember, EtcdRestore, StoredBackup};
 pub use identity::NodeIdentity;
 pub use network::NetworkSize;

@@ -27,7 +27,7 @@
 //!   newest that this release knows
 //! - addons: their manifests and charts. Charts need helm
 //!
-//! Packages and images are not among them: see `packages`, `cluster.registry_mirrors`
+//! Packages and images are not among them: `cluster-up --mirror-list` names those. See `packages`, `cluster.registry_mirrors`
 //! and `cluster.image_repository` in bareplane-platform(5).
 //!
 //! # Verification

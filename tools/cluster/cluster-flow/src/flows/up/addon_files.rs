@@ -102,6 +102,23 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
 
 fn look_up_images(run: &mut Run, addon: &Addon, files: &[HostFile]) -> Outcome {
     let origin = format!("the add-on {}", addon.name);
+    let Some(references) = images_of(run, addon, files)? else {
+        if !files.is_empty() {
+            run.report.message(format!(
+                "the images of {origin} are not checked: its chart does not render without a cluster"
+            ));
+        }
+        return Ok(());
+    };
+    images::look_up_own(run, &origin, &references)
+}
+
+/// Returns the images of an add-on's containers; `None` if it cannot be rendered.
+pub(super) fn images_of(
+    run: &mut Run,
+    addon: &Addon,
+    files: &[HostFile],
+) -> Outcome<Option<std::collections::BTreeSet<String>>> {
     let manifest = match &files.iter().map(|file| run.local_path(file)).collect::<Vec<_>>()[..] {
         [manifest] if addon.chart.is_none() => fs::read_to_string(manifest).unwrap_or_default(),
         [values, chart] => {
@@ -119,15 +136,13 @@ fn look_up_images(run: &mut Run, addon: &Addon, files: &[HostFile]) -> Outcome {
             ];
             let reply = run.local_silently(&command, None)?;
             if reply.status != 0 {
-                run.report.message(format!(
-                    "the images of {origin} are not checked: its chart does not render without a cluster"
-                ));
+                return Ok(None);
             }
             reply.text
         }
-        _ => return Ok(()),
+        _ => return Ok(None),
     };
-    images::look_up_own(run, &origin, &images::of_manifest(&manifest))
+    Ok(Some(images::of_manifest(&manifest)))
 }
 
 /// The seed installs charts with a copy of the operator's helm.
@@ -143,7 +158,7 @@ fn check_helm(run: &mut Run) -> Outcome {
     Ok(())
 }
 
-fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) -> Outcome<Vec<HostFile>> {
+pub(super) fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) -> Outcome<Vec<HostFile>> {
     let document = Rc::clone(&run.document);
     let renderer = Renderer { platform: &document.platform, addon };
     let prefix = format!("addons/{}", addon.name);

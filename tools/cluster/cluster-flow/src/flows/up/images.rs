@@ -120,7 +120,7 @@ pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool>
     Ok(matches!(code.as_deref(), None | Some("not_found" | "no_match")))
 }
 
-fn registry_of(image: &str) -> &str {
+pub(super) fn registry_of(image: &str) -> &str {
     let first = image.split_once('/').map(|(first, _)| first);
     first.filter(|first| first.contains(['.', ':']) || *first == "localhost").unwrap_or("docker.io")
 }

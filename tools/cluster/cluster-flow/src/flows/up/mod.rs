@@ -15,6 +15,7 @@ mod impossible;
 mod kubeadm;
 mod kubelet_certificates;
 mod machines;
+mod mirror_list;
 mod parts;
 mod prerequisites;
 mod sections;
@@ -48,6 +49,8 @@ pub(super) struct Args {
     kubeconfig_out: Option<std::path::PathBuf>,
     #[arg(long)]
     test_alarm: bool,
+    #[arg(long)]
+    mirror_list: bool,
     #[arg(long, value_parser = addon_files::parse_object)]
     delete_data: Vec<(String, String)>,
     #[command(flatten)]
@@ -81,6 +84,9 @@ struct Up {
 }
 
 pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
+    if args.mirror_list {
+        return mirror_list::print(run);
+    }
     let selection = Selection::parse(args.part.as_deref())?;
     if args.test_alarm
         && (run.is_plan() || !selection.has(&parts::Monitoring) || run.platform().monitoring.is_none())
