@@ -13,6 +13,16 @@ die() {
 # Prints the calling script's header comment as its help text.
 # Succeeds even if the reader has gone, so that `usage && exit` never runs on.
 usage() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$0" || true; }
+# Prints one screen of it: the first sentence, the synopsis, and the first options.
+short_usage() {
+  usage | awk -v name="${0##*/}" '
+    !is_introduced { is_introduced = sub(/\.( .*|$)/, "."); print; lines++; if (is_introduced) { print ""; lines++ }; next }
+    !/^  / { next }
+    /^   / { entry = entry "\n" $0; length_of_entry++; next }
+    { flush(); entry = $0; length_of_entry = 1 }
+    function flush() { if (entry != "" && (lines += length_of_entry) <= 21) print entry }
+    END { flush(); print "\nAll options and examples: " name " --help" }' || true
+}
 
 # The release of the flows. `cargo xtask lint` compares it with Cargo.toml.
 RELEASE=0.2.0

@@ -66,6 +66,9 @@ impl Input {
 
     /// Returns the document's absolute directory; `None` for standard input or another file descriptor.
     fn directory(&self) -> Option<PathBuf> {
+        if let Some(default) = self.default_document() {
+            return default.directory();
+        }
         let Self::File(path) = self else { return None };
         let is_descriptor =
             ["/dev/stdin", "/dev/fd", "/proc/self/fd"].iter().any(|prefix| path.starts_with(prefix));
@@ -81,4 +84,22 @@ fn is_same(first: &Path, second: &Path) -> bool {
     let read = |path: &Path| if path.is_file() { files::read(path, MAX_COMPARED_BYTES).ok() } else { None };
     fs::canonicalize(first).ok() == fs::canonicalize(second).ok()
         || read(first).is_some_and(|content| read(second) == Some(content))
+}
+
+/// Returns the path of the platform document for a call that names none.
+pub fn default_platform() -> &'static str {
+    std::env::var("BAREPLANE_PLATFORM")
+        .ok()
+        .filter(|path| !path.is_empty())
+        .map_or("platform.yaml", |path| path.leak())
+}
+
+impl Input {
+    /// Nobody types a platform document, so a terminal stands for the default one.
+    pub(crate) fn default_document(&self) -> Option<Self> {
+        let (_, reads) = crate::message::tool_and_input_records()?;
+        let is_typed = matches!(self, Self::Stdin) && std::io::IsTerminal::is_terminal(&std::io::stdin());
+        let path = PathBuf::from(default_platform());
+        (is_typed && matches!(reads, [("platform", _), ..]) && path.is_file()).then_some(Self::File(path))
+    }
 }

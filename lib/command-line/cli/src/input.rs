@@ -87,6 +87,9 @@ impl Input {
         limit_bytes: u64,
         parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
     ) -> Result<T> {
+        if let Some(default) = self.default_document() {
+            return default.parse_document_with_limit(limit_bytes, parse);
+        }
         let document_text = self.read_text(limit_bytes)?;
         let parse_result =
             parse(&document_text).or_else(|problems| match typography::normalize_document(&document_text) {

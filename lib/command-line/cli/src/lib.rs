@@ -71,6 +71,7 @@ pub use batch::{
 pub use batch_state::BatchState;
 pub use cache::cache_path;
 pub use clock_args::ClockArgs;
+pub use document_paths::default_platform;
 #[doc(hidden)]
 pub use embed_schemas::schemas;
 pub use entry::{Tool, main, main_with};

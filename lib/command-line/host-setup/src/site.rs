@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, clap::Args)]
 pub struct SiteArgs {
     /// The platform document
-    #[arg(value_name = "PLATFORM", default_value = "platform.yaml")]
+    #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
     pub file: PathBuf,
 }
 

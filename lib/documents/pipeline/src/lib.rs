@@ -73,7 +73,12 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     }
     match pipeline {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
-        _ => Err(problems.into_sorted()),
+        _ => Err(yaml::DocumentKind {
+            key: "kafka",
+            file_name: "pipeline.yaml",
+            examples: include_str!("../examples.txt"),
+        }
+        .explain(&tree, problems.into_sorted())),
     }
 }
 

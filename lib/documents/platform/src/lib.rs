@@ -50,6 +50,12 @@ pub use settings::{
 pub use view::HostsLine;
 pub use yaml::{MAX_BYTES, Problem, closest};
 
+const KIND: yaml::DocumentKind = yaml::DocumentKind {
+    key: "hosts",
+    file_name: "platform.yaml",
+    examples: include_str!("../examples.txt"),
+};
+
 /// Parses and validates a platform document.
 ///
 /// # Errors
@@ -114,7 +120,7 @@ fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Prob
         _ => {
             let mut problems = problems.into_sorted();
             yaml::add_protection_hints(&mut problems, &tree, &switches::PROTECTIONS);
-            Err(problems)
+            Err(KIND.explain(&tree, problems))
         }
     }
 }

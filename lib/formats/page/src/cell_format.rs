@@ -1,4 +1,4 @@
-//! Formats table cells: colours for status words, and times.
+//! Formats table cells: colours for status words, links and times.
 
 use crate::part::{Cell, Column};
 
@@ -22,12 +22,41 @@ pub(crate) fn colour_class(column: &Column, cell: &Cell) -> &'static str {
     }
 }
 
+/// Returns a cell as HTML. The ID of an advisory becomes a link.
+pub(crate) fn to_html(cell: &Cell, with_day: bool) -> String {
+    let is_advisory = |word: &str| {
+        let has_prefix = ["CVE-", "GHSA-", "DSA-", "DLA-", "USN-", "RHSA-", "GO-", "RUSTSEC-", "PYSEC-"]
+            .iter()
+            .any(|prefix| word.starts_with(prefix));
+        has_prefix
+            && word.len() > 7
+            && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-:".contains(&byte))
+    };
+    let link = |word: &str| {
+        if is_advisory(word) {
+            format!("<a href=\"https://osv.dev/vulnerability/{word}\">{word}</a>")
+        } else {
+            plot::escape_xml(word)
+        }
+    };
+    match cell {
+        Cell::Empty => String::new(),
+        Cell::Number(text) => plot::group_thousands(text),
+        Cell::Time(time_us) => format_time(*time_us, with_day),
+        Cell::Text(text) | Cell::Nested(text) => text
+            .lines()
+            .map(|line| line.split(", ").map(link).collect::<Vec<_>>().join(", "))
+            .collect::<Vec<_>>()
+            .join("\n"),
+    }
+}
+
 /// Formats a time to the second, with or without its date.
 pub(crate) fn format_time(time_us: i64, with_day: bool) -> String {
     let mut timestamp = String::new();
     values::time::write_rfc3339(time_us - time_us.rem_euclid(1_000_000), &mut timestamp);
     let timestamp = timestamp.trim_end_matches('Z').replace('T', " ");
-    if with_day { timestamp } else { timestamp[11..].to_owned() }
+    if with_day { timestamp.trim_end_matches(" 00:00:00").to_owned() } else { timestamp[11..].to_owned() }
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 //! [`Page::read`] groups lines of JSON into sections with typed columns, and [`Page::render`] gives each a table and
 //! perhaps a chart. All text of the records is escaped.
 
+mod cards;
 mod cell_format;
+mod labels;
 mod nested;
 mod page;
 mod part;

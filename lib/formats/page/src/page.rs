@@ -6,8 +6,9 @@ use page_records::ChartKind;
 use plot::{ChartData, ChartType, ColumnKind, Value, escape_xml, group_thousands};
 use records::Status;
 
-use crate::cell_format;
+use crate::labels::label;
 use crate::part::{Cell, Column, Part};
+use crate::{cards, cell_format};
 
 /// Row limit of a table. A note below the table reports omitted rows.
 const MAX_TABLE_ROWS: usize = 500;
@@ -17,6 +18,8 @@ const MAX_NARROW_COLUMNS: usize = 3;
 /// The length of the longest text that stays in a column of a wide table.
 const MAX_CELL_BYTES: usize = 44;
 
+const MIN_OVERVIEW_PARTS: usize = 3;
+
 const STYLE: &str = include_str!("../templates/page.css");
 
 /// Renders the complete HTML page.
@@ -24,22 +27,25 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
     let (summary, status) = crate::summary::summarize(parts);
     let class = status.map_or("", status_class);
     let mut body = format!("<p class=\"summary {class}\">{}</p>\n", escape_xml(&summary));
-    for part in parts {
-        let heading = &part.heading;
-        let title = if heading.title.is_empty() { "Rows" } else { &heading.title };
-        let _ = write!(
-            body,
-            "<section{}>\n<h2>{}</h2>\n",
-            class_attribute(heading.status.map_or("", status_class)),
-            escape_xml(title)
-        );
+    body += &overview(parts);
+    // The overview has all that there is to say about a bare status.
+    let is_shown = |part: &Part| {
+        parts.len() < MIN_OVERVIEW_PARTS || !part.rows.is_empty() || part.heading.status.is_none()
+    };
+    for (number, part) in parts.iter().enumerate().filter(|(_, part)| is_shown(part)) {
+        let (heading, title) = (&part.heading, &heading_of(part));
+        let class = class_attribute(heading.status.map_or("", status_class));
+        let _ = write!(body, "<section id=\"part-{number}\"{class}>\n<h2>{}</h2>\n", escape_xml(title));
         if let Some(text) = &heading.text {
             let _ = writeln!(body, "<p>{}</p>", escape_xml(text));
         }
         match heading.draw {
+            Some(ChartKind::Tiles) if !part.rows.is_empty() => body += &cards::tiles(part),
+            Some(ChartKind::Flow) if !part.rows.is_empty() => body += &cards::flow(part),
+            None if cards::has_problems(part) => body += &cards::problems(part),
             Some(drawing) if !part.rows.is_empty() => {
                 let chart = render_chart(part, drawing).map_err(|error| format!("{title}: {error}"))?;
-                let _ = writeln!(body, "<div>{chart}</div>");
+                let _ = writeln!(body, "<div class=\"chart\">{chart}</div>");
                 let _ = write!(
                     body,
                     "<details><summary>{}</summary>\n{}</details>\n",
@@ -55,6 +61,51 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
         body += "</section>\n";
     }
     Ok(plot::html_page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape_xml(title))))
+}
+
+fn heading_of(part: &Part) -> String {
+    match (&*part.heading.title, part.is_titled) {
+        ("", _) => "Rows".to_owned(),
+        (title, true) => title.to_owned(),
+        (record, false) => label(record),
+    }
+}
+
+/// Lists the sections with their statuses.
+fn overview(parts: &[Part]) -> String {
+    let entry = |(number, part): (usize, &Part)| {
+        let (title, Some(status)) = (escape_xml(&heading_of(part)), part.heading.status) else { return None };
+        let word = match status {
+            Status::Pass => "ok",
+            Status::Warn => "warning",
+            Status::Fail => "failing",
+            Status::Unknown | Status::NotApplicable => "not checked",
+        };
+        let name =
+            if part.rows.is_empty() { title } else { format!("<a href=\"#part-{number}\">{title}</a>") };
+        Some(format!(
+            "<li class=\"{}\"><b>{name}</b> <em>{word}</em><br>{}</li>\n",
+            status_class(status),
+            escape_xml(part.heading.text.as_deref().unwrap_or_default())
+        ))
+    };
+    let link = |(number, part): (usize, &Part)| {
+        part.heading
+            .status
+            .is_none()
+            .then(|| format!("<a href=\"#part-{number}\">{}</a>", escape_xml(&heading_of(part))))
+    };
+    if parts.len() < MIN_OVERVIEW_PARTS {
+        return String::new();
+    }
+    let (entries, links): (String, Vec<_>) = (
+        parts.iter().enumerate().filter_map(entry).collect(),
+        parts.iter().enumerate().filter_map(link).collect(),
+    );
+    format!(
+        "<nav aria-label=\"Overview\"><ul class=\"tiles\">\n{entries}</ul><p>{}</p></nav>\n",
+        links.join(" · ")
+    )
 }
 
 fn class_attribute(name: &str) -> String {
@@ -106,7 +157,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     }
     rows.to_svg(match drawing {
         ChartKind::Line => ChartType::Line,
-        ChartKind::Bar => ChartType::Bar,
+        ChartKind::Bar | ChartKind::Tiles | ChartKind::Flow => ChartType::Bar,
         ChartKind::Heat => ChartType::Heat,
         ChartKind::Span => ChartType::Span,
     })
@@ -131,20 +182,14 @@ fn render_table(part: &Part) -> String {
     let columns: Vec<_> = columns.into_iter().filter(|col| !is_checksum(col)).collect();
     let (columns, prose_columns) = split_off_prose(part, columns);
     let is_wide = columns.len() > MAX_NARROW_COLUMNS || !prose_columns.is_empty();
-    let format_cell = |row: &[Cell], col: usize| match &row[col] {
-        Cell::Empty => String::new(),
-        Cell::Number(text) => group_thousands(text),
-        Cell::Time(time_us) => cell_format::format_time(*time_us, days[col].is_none()),
-        Cell::Text(text) | Cell::Nested(text) => text.lines().map(escape_xml).collect::<Vec<_>>().join("\n"),
-    };
+    let format_cell = |row: &[Cell], col: usize| cell_format::to_html(&row[col], days[col].is_none());
+    let name_of = |col: usize| escape_xml(&label(&part.columns[col].name));
     let mut table = String::new();
     if !constant_columns.is_empty() {
-        let describe = |col: &usize| {
-            format!("{} {}", escape_xml(&part.columns[*col].name), format_cell(first_row, *col))
-        };
+        let describe = |col: &usize| format!("<b>{}</b> {}", name_of(*col), format_cell(first_row, *col));
         let _ = writeln!(
             table,
-            "<p>All: {}</p>",
+            "<p>In every row: {}</p>",
             constant_columns.iter().map(describe).collect::<Vec<_>>().join(", ")
         );
     }
@@ -152,12 +197,7 @@ fn render_table(part: &Part) -> String {
     for &col in &columns {
         let (column, day) = (&part.columns[col], &days[col]);
         let day = day.as_ref().map_or_else(String::new, |day| format!(" <small>{day} UTC</small>"));
-        let _ = write!(
-            table,
-            "<th{}>{}{day}",
-            class_attribute(alignment_class(column)),
-            escape_xml(&column.name)
-        );
+        let _ = write!(table, "<th{}>{}{day}", class_attribute(alignment_class(column)), name_of(col));
     }
     for row in part.rows.iter().take(MAX_TABLE_ROWS) {
         table += "\n<tr>";
@@ -165,15 +205,13 @@ fn render_table(part: &Part) -> String {
             let column = &part.columns[col];
             let colour = cell_format::colour_class(column, &row[col]);
             let class = class_attribute(if colour.is_empty() { alignment_class(column) } else { colour });
-            let label =
-                if is_wide { format!(" data-label=\"{}\"", escape_xml(&column.name)) } else { String::new() };
-            let _ = write!(table, "<td{class}{label}>{}", format_cell(row, col));
+            let data_label =
+                if is_wide { format!(" data-label=\"{}\"", name_of(col)) } else { String::new() };
+            let _ = write!(table, "<td{class}{data_label}>{}", format_cell(row, col));
         }
         let paragraphs = prose_columns.iter().filter(|&&col| row[col] != Cell::Empty);
         let paragraphs: String = paragraphs
-            .map(|&col| {
-                format!("<p><b>{}</b> {}</p>", escape_xml(&part.columns[col].name), format_cell(row, col))
-            })
+            .map(|&col| format!("<p><b>{}</b> {}</p>", name_of(col), format_cell(row, col)))
             .collect();
         if !paragraphs.is_empty() {
             let _ = write!(table, "\n<tr class=\"more\"><td colspan=\"{}\">{paragraphs}", columns.len());
@@ -213,7 +251,9 @@ fn common_day(part: &Part, col: usize) -> Option<String> {
     });
     let mut days = days.peekable();
     let first_day = *days.peek()?;
-    let is_single_day = part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first_day);
+    // A lone date, such as the end of a waiver, belongs in its cell.
+    let is_single_day =
+        part.rows.len() > 2 && part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first_day);
     is_single_day
         .then(|| cell_format::format_time(first_day * values::time::MICROS_PER_DAY, true)[..10].to_owned())
 }

@@ -10,6 +10,8 @@ use crate::nested;
 #[derive(Debug, Default)]
 pub(crate) struct Part {
     pub(crate) heading: PagePart,
+    /// Whether a person has written the title. Otherwise it is the type of the records.
+    pub(crate) is_titled: bool,
     pub(crate) columns: Vec<Column>,
     /// One cell per column. Until `finish` pads them, rows added before a column are shorter.
     pub(crate) rows: Vec<Vec<Cell>>,
@@ -65,7 +67,7 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
                 ));
             }
             let head = serde_json::from_slice(line).map_err(|error| format!("line {number}: {error}"))?;
-            parts.push(Part { heading: head, ..Part::default() });
+            parts.push(Part { heading: head, is_titled: true, ..Part::default() });
             has_explicit_parts = true;
             continue;
         }
@@ -94,6 +96,8 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
             finished_parts.push(part);
         }
     }
+    // What to do comes first.
+    finished_parts.sort_by_key(|part| has_explicit_parts || part.heading.title != "verdict: upgrades");
     Ok(finished_parts)
 }
 

@@ -23,6 +23,7 @@
 //! assert_eq!(errors[0].to_string(), "line 2 column 1: prot: unknown key; did you mean `port`?");
 //! ```
 
+mod explain;
 mod field;
 pub mod kubectl;
 mod parse;
@@ -33,6 +34,7 @@ mod suggest;
 mod tree;
 mod write;
 
+pub use explain::DocumentKind;
 pub use field::{Field, MappingReader};
 pub use parse::{MAX_BYTES, parse, parse_all, parse_with_limit};
 pub use problem::{Problem, Problems};

@@ -38,4 +38,8 @@ pub enum ChartKind {
     Heat,
     /// A timeline of spans, each from a start time to an end time.
     Span,
+    /// A box for each row, coloured by its `status` or `state`.
+    Tiles,
+    /// Such boxes in columns: a row follows those whose `writes` it `reads`.
+    Flow,
 }

@@ -58,19 +58,21 @@ pub(crate) fn once_from_cd(server: &Server) -> Result<()> {
     let pending = (!path(link).is_empty()).then(|| server.get(link)).transpose()?;
     let has_override =
         pending.is_some_and(|settings| !settings["Boot"]["BootSourceOverrideTarget"].is_null());
-    // AMI's BMCs need all three in one request.
-    let mut properties =
+    let target = path(if has_override { link } else { system });
+    let set_override =
+        |properties: &Value| set(server, target, "Boot", properties, "BootSourceOverrideTarget");
+    let without_mode =
         json!({"BootSourceOverrideTarget": cd_target(system), "BootSourceOverrideEnabled": "Once"});
-    if !system["Boot"]["BootSourceOverrideMode"].is_null() {
-        properties["BootSourceOverrideMode"] = "UEFI".into();
-    }
-    let current = set(
-        server,
-        path(if has_override { link } else { system }),
-        "Boot",
-        &properties,
-        "BootSourceOverrideTarget",
-    )?;
+    let mut with_mode = without_mode.clone();
+    with_mode["BootSourceOverrideMode"] = "UEFI".into();
+    // Setting the mode again can reset Secure Boot, but the BMCs of Supermicro and AMI need it in each request.
+    let current = match system["Boot"]["BootSourceOverrideMode"].as_str() {
+        None => set_override(&without_mode),
+        Some("UEFI") if !is_made_by(system, "supermicro") => {
+            set_override(&without_mode).or_else(|_| set_override(&with_mode))
+        }
+        Some(_) => set_override(&with_mode),
+    }?;
     if current["BootSourceOverrideEnabled"] == "Continuous" {
         cli::warn(format!(
             "{}: it keeps the boot device, so the image boots until it is ejected",

@@ -91,7 +91,7 @@ struct ControlArgs {
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: cli::Duration,
     /// The platform document; standard input if `-`
-    #[arg(value_name = "PLATFORM", default_value = "platform.yaml")]
+    #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
     file: Input,
 }
 

@@ -3,9 +3,10 @@
 # mount of another file system could replay its journal. The system is copied to memory, so the medium can be ejected.
 
 mountroot() {
-  medium=/dev/disk/by-label/$(sed 's/.*bareplane.label=\([^ ]*\).*/\1/' /proc/cmdline)
+  label=$(sed 's/.*bareplane.label=\([^ ]*\).*/\1/' /proc/cmdline)
   modprobe -a isofs squashfs overlay loop
-  until [ -e "$medium" ]; do echo "waiting for $medium" && sleep 3; done
+  # udev makes no links to optical drives here.
+  until medium=$(blkid -c /dev/null -l -o device -t "LABEL=$label"); do echo "waiting for the medium $label" && sleep 3; done
   live=/run/bareplane-live
   mkdir -p $live && mount -t tmpfs -o mode=755,size=75% live $live
   mkdir $live/medium $live/root $live/host $live/upper $live/work && chmod 755 $live/upper

@@ -1,5 +1,6 @@
 //! The steps of one host. Each looks at the machine, and not at a journal, so any of them can be the first.
 
+use std::io::Write;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -37,7 +38,7 @@ impl Report {
             &RunOptions::with_timeout(Duration::from_hours(24)),
         )
         .context(format!("running {}", words[0]))?;
-        String::from_utf8_lossy(&output.stderr).lines().for_each(cli::warn);
+        _ = std::io::stderr().write_all(&output.stderr);
         self.lines.extend(output.stdout);
         let status =
             if let ProcessExit::Code(code @ 0..=2) = output.exit { code.try_into().unwrap_or(3) } else { 3 };

@@ -95,17 +95,33 @@ impl Options {
     }
 
     fn read_operands(&mut self, flow: &str) -> cli::Result<()> {
+        let operand_count = self.operands.len();
         // A file named like a verb is the document, unless another is given.
         if let Some(verb) = self.operands.first().filter(|first| ["plan", "apply"].contains(&first.as_str()))
             && (self.operands.len() > 1 || !self.platform.is_empty() || !Path::new(verb).is_file())
         {
             self.is_plan |= self.operands.remove(0) == "plan";
         }
+        let is_changing = !["cluster-backup", "cluster-bundle", "cluster-kubeconfig"].contains(&flow);
         let default = std::env::var_os("BAREPLANE_PLATFORM").filter(|path| !path.is_empty());
         self.file = match (&[&self.platform[..], &self.operands].concat()[..], default) {
             ([file], _) => file.into(),
             ([], Some(file)) => file.into(),
-            ([], None) => return Err(usage_error(flow, format!("{flow} takes a platform document"))),
+            // A bare name, as someone types it to see the help, must not change a cluster.
+            ([], None)
+                if Path::new(cli::default_platform()).is_file()
+                    && (operand_count > 0 || self.is_plan || !is_changing) =>
+            {
+                cli::default_platform().into()
+            }
+            ([], None) => {
+                let hint = if Path::new(cli::default_platform()).is_file() {
+                    format!("for platform.yaml, run `{flow} plan` or `{flow} apply`")
+                } else {
+                    "`bareplane init` writes one".to_owned()
+                };
+                return Err(usage_error(flow, format!("{flow} takes a platform document")).hint(hint));
+            }
             ([_, extra, ..], _) => {
                 return Err(usage_error(flow, format!("one argument too many: {extra}"))
                     .hint("give the document last, after `plan` or `apply`; hosts are chosen by an option"));

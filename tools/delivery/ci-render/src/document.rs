@@ -17,7 +17,8 @@ pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     let pipeline = parse_pipeline(&Field::root(&yaml_tree, &problems));
     match pipeline {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
-        _ => Err(problems.into_sorted()),
+        _ => Err(yaml::DocumentKind { key: "stages", file_name: "ci.yaml", examples: "" }
+            .explain(&yaml_tree, problems.into_sorted())),
     }
 }
 

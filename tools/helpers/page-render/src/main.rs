@@ -1,7 +1,8 @@
 //! Renders records as an HTML page.
 //!
-//! The page starts with a summary, and has a table for each type of record and for each list of objects in
-//! them. It is a single file without scripts or external content, which you can mail or archive, or read on a
+//! The page starts with the verdict and an overview, and has a table for each type of record and for each list of objects
+//! in them. Rows with `status` and `why` are shown as problems, with their `fix` and the command of `next`; the IDs of
+//! advisories are links. It is a single file without scripts or external content, which you can mail or archive, or read on a
 //! phone. Text in records is escaped.
 //!
 //! To render a record:
@@ -26,6 +27,7 @@
 //!   further texts separate the lines
 //! - `heat`: a colour for each pair of the first two fields
 //! - `span`: a bar from the first time to the second
+//! - `tiles`: a box for each row; `flow` puts each behind the rows whose `writes` it `reads`
 //!
 //! Lines whose values span orders of magnitude get a logarithmic axis, and bars that are too low to read get
 //! their value as a label.

@@ -55,7 +55,8 @@ pub(crate) fn parse(text: &str) -> Result<Policy, Vec<Problem>> {
     let policy = decode_policy(&Field::root(&tree, &problems));
     match policy {
         Some(policy) if problems.is_empty() => Ok(policy),
-        _ => Err(problems.into_sorted()),
+        _ => Err(yaml::DocumentKind { key: "max", file_name: "scan-policy.yaml", examples: "" }
+            .explain(&tree, problems.into_sorted())),
     }
 }
 

@@ -114,7 +114,7 @@ pub(crate) fn check_arguments(argv: &[OsString]) -> Result<()> {
 
 pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     let (default_path, next_command) = match args.document {
-        Document::Platform => ("platform.yaml", "cluster-up --plan"),
+        Document::Platform => ("platform.yaml", "cluster-up plan"),
         Document::Pipeline => ("pipeline.yaml", "kafka-topics plan"),
         Document::Ci => ("ci.yaml", "ci-render --target gitlab --out .gitlab-ci.yml"),
         Document::ScanPolicy => (SCAN_POLICY_FILE, "img-scan IMAGE | scan-gate"),
@@ -177,7 +177,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             if args.control_plane.is_empty() && args.pipeline.url.is_none() { "edit" } else { "read" };
         cli::info(format!("wrote {path}; {review} it, then run: {next_command} {path}"));
         if args.document == Document::Platform {
-            cli::info(format!("to apply that plan: cluster-up {path}"));
+            cli::info(format!("to apply that plan: cluster-up apply {path}"));
         }
     }
     Ok(Answer::Yes)

@@ -1,7 +1,7 @@
 # One platform: its hosts, its cluster, and what runs on it. All keys: man bareplane-platform
 #
-# `cluster-up --plan platform.yaml`: what would change
-# `cluster-up platform.yaml`: build it; run it again after each edit
+# `cluster-up plan platform.yaml`: what would change
+# `cluster-up apply platform.yaml`: build it; run it again after each edit
 # `bareplane status platform.yaml`: is everything healthy?
 version: 1
 

@@ -78,6 +78,8 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
             .desired
             .steps
             .remove(name)
+            // A source that NiFi runs gets a new name to be read again.
+            .or_else(|| recorded.steps.values().find(|old| engine == "nifi" && old.topic == *topic).cloned())
             .unwrap_or(StepEngine { engine: NATIVE.to_owned(), topic: native_topic });
         if engine != NATIVE {
             comparison

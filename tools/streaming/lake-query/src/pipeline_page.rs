@@ -49,6 +49,7 @@ pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
         .invalid(format!("reading {}", args.health))?;
     let access = Access { aws: &args.aws, catalog: &args.catalog, spool_dir: std::env::temp_dir(), stop };
     let (mut page, mut is_whole) = (health(&records)?, true);
+    page.append(steps(&pipeline, &records)?);
     for chart in &settings.charts {
         page.append(match draw(&pipeline, chart, &access) {
             Ok(section) => section,
@@ -68,7 +69,6 @@ pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
             }
         });
     }
-    page.append(steps(&pipeline, &records)?);
     let context = format!("writing {}", settings.url);
     let html = page
         .render(&format!("Pipeline {}", pipeline.name))
@@ -110,7 +110,7 @@ fn health(records: &[Value]) -> cli::Result<Page> {
         "{text} Written at {:.16} UTC.",
         cli::rfc3339(std::time::SystemTime::now()).to_string().replace('T', " ")
     );
-    let row = |finding: &&Value| json!({"status": finding["status"], "where": finding["target"], "problem": finding["why"], "found": finding["current"], "remedy": finding["fix"]});
+    let row = |finding: &&Value| json!({"status": finding["status"], "target": finding["target"], "why": finding["why"], "current": finding["current"], "fix": finding["fix"]});
     section(
         &PagePart { title: "Health".to_owned(), text: Some(text), status: Some(status), draw: None },
         &lines(problems.iter().map(row)),
@@ -143,7 +143,7 @@ fn steps(pipeline: &Pipeline, records: &[Value]) -> cli::Result<Page> {
         })
     };
     section(
-        &PagePart { title: "Steps".to_owned(), ..PagePart::default() },
+        &PagePart { title: "Steps".to_owned(), draw: Some(ChartKind::Flow), ..PagePart::default() },
         &lines(pipeline.steps().into_iter().map(row)),
     )
 }

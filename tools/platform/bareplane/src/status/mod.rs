@@ -17,6 +17,7 @@ pub(crate) mod host;
 pub(crate) mod monitor;
 mod operation;
 mod output;
+mod page;
 mod probes;
 mod problems;
 mod redundancy;
@@ -104,7 +105,7 @@ pub(crate) fn run(args: &StatusArgs, format: Format, out: &mut Out) -> Result {
     let timeout = args.timeout.map_or(default_timeout, Duration::from);
     let probes = Probes::run(args, &platform, timeout.saturating_sub(started_at.elapsed()))?;
     let reports = Survey { args, platform: &platform, probes: &probes, scope: Scope::Everything }.reports();
-    render::print(&platform.cluster.name, &reports, format, out)?;
+    render::print(&platform, &reports, format, out)?;
     Ok(Answer::from(is_healthy(&reports)))
 }
 

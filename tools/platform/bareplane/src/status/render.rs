@@ -1,19 +1,17 @@
 //! Prints the reports as text, records, a page, Prometheus text or Zabbix values.
 
 use std::cmp::Reverse;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use cli::{Context, Error, Out, Result};
+use cli::{Out, Result};
 use exposition::MetricsPage;
 use platform_records::AreaStatus;
-use process::RunOptions;
 use records::{Finding, Severity, Status};
 use serde_json::{Value, json};
 
 use super::report::{Report, rank};
-use crate::{Format, catalog};
+use crate::Format;
 
-const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 const STATUSES: [(Status, &str, &str); 5] = [
     (Status::Pass, "pass", "ok"),
     (Status::Warn, "warn", "WARN"),
@@ -22,28 +20,29 @@ const STATUSES: [(Status, &str, &str); 5] = [
     (Status::NotApplicable, "not_applicable", "not checked"),
 ];
 
-pub(super) fn print(cluster: &str, reports: &[Report], format: Format, out: &mut Out) -> Result<()> {
+pub(super) fn print(
+    platform: &platform::Platform,
+    reports: &[Report],
+    format: Format,
+    out: &mut Out,
+) -> Result<()> {
+    let cluster = &platform.cluster.name;
     match format {
         Format::Text => out.write(text(reports, crate::columns()).as_bytes()),
         Format::Json => {
             for report in reports {
                 let (area, summary) = (report.area.to_owned(), summary(report).to_owned());
-                out.emit(&AreaStatus {
-                    cluster: cluster.to_owned(),
-                    area,
-                    status: report.status(),
-                    summary,
-                })?;
+                out.emit(&AreaStatus { cluster: cluster.clone(), area, status: report.status(), summary })?;
             }
             worst_first(reports).into_iter().chain(notes(reports)).try_for_each(|finding| out.emit(finding))
         }
-        Format::Html => out.write(&page(cluster, reports)?),
+        Format::Html => out.write(&super::page::render(platform, reports)?),
         Format::Prometheus => out.write(metrics(cluster, reports).as_bytes()),
         Format::Zabbix => zabbix_values(cluster, reports).iter().try_for_each(|value| out.emit(value)),
     }
 }
 
-fn summary(report: &Report) -> &str {
+pub(super) fn summary(report: &Report) -> &str {
     if report.summary.is_empty() { "no result" } else { &report.summary }
 }
 
@@ -57,7 +56,7 @@ pub(super) fn worst_first<'a>(reports: impl IntoIterator<Item = &'a Report>) -> 
     findings
 }
 
-fn notes(reports: &[Report]) -> impl Iterator<Item = &Finding> {
+pub(super) fn notes(reports: &[Report]) -> impl Iterator<Item = &Finding> {
     reports.iter().flat_map(|report| &report.notes)
 }
 
@@ -97,34 +96,6 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
         text += &cli::wrap_text("    next: ", command, usize::MAX);
     }
     text
-}
-
-fn page(cluster: &str, reports: &[Report]) -> Result<Vec<u8>> {
-    let mut records = Vec::new();
-    for report in reports {
-        let prefix = if report.status() == Status::NotApplicable { "Not checked: " } else { "" };
-        records.push(json!({"record": "page-part", "title": report.area, "status": report.status(), "text": format!("{prefix}{}", summary(report))}));
-        records.extend(worst_first([report]).into_iter().chain(&report.notes).map(|finding| {
-            let (advice, command) = advice_and_command(finding);
-            let advice = Some(advice).filter(|advice| !advice.is_empty());
-            json!({"status": finding.status, "target": finding.target, "check": finding.check, "why": description(finding), "fix": advice, "next": command})
-        }));
-    }
-    let input = records.iter().map(|record| format!("{record}\n")).collect::<String>().into_bytes();
-    let title = format!(
-        "Cluster {cluster} at {:.16} UTC",
-        cli::rfc3339(SystemTime::now()).to_string().replace('T', " ")
-    );
-    let options = RunOptions { input, max_output_bytes: 256 << 20, ..RunOptions::with_timeout(PAGE_TIMEOUT) };
-    let output = process::run(catalog::command("page-render")?.args(["--title", &title]), &options)
-        .context("running page-render")?;
-    if !output.exit.success() {
-        return Err(Error::unavailable(
-            "running page-render",
-            String::from_utf8_lossy(&output.stderr).trim(),
-        ));
-    }
-    Ok(output.stdout)
 }
 
 fn metrics(cluster: &str, reports: &[Report]) -> String {

@@ -1,0 +1,67 @@
+//! The status as a page: its areas, what to do, and the hosts.
+
+use std::time::{Duration, SystemTime};
+
+use cli::{Context, Error, Result};
+use platform::{Host, Platform};
+use process::RunOptions;
+use records::{Finding, Status};
+use serde_json::{Value, json};
+
+use super::render::{advice_and_command, description, notes, summary, worst_first};
+use super::report::Report;
+use crate::{catalog, plural};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+fn problem(finding: &Finding) -> Value {
+    let (advice, command) = advice_and_command(finding);
+    json!({"status": finding.status, "target": finding.target, "check": finding.check, "why": description(finding), "fix": advice, "next": command})
+}
+
+/// A host has the status of its worst finding.
+fn tile(platform: &Platform, host: &Host, findings: &[&Finding]) -> Value {
+    let is_host = |word: &str| {
+        platform.matches_node_name(host, word) || host.addresses().any(|own| word.parse() == Ok(own))
+    };
+    let own: Vec<_> =
+        findings.iter().filter(|finding| finding.target.rsplit(' ').next().is_some_and(is_host)).collect();
+    json!({
+        "name": host.name,
+        "status": own.first().map_or(json!("ok"), |worst| json!(worst.status)),
+        "roles": host.roles.iter().map(|role| role.name()).collect::<Vec<_>>().join(", "),
+        "address": host.addresses().next(),
+        "problems": (!own.is_empty()).then(|| plural(own.len(), "finding")),
+    })
+}
+
+pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>> {
+    let area = |report: &Report| json!({"record": "page-part", "title": report.area, "status": report.status(), "text": summary(report)});
+    let (mut records, findings): (Vec<_>, _) = (reports.iter().map(area).collect(), worst_first(reports));
+    if !findings.is_empty() {
+        records.push(json!({"record": "page-part", "title": "What to do", "text": "Causes come before their effects."}));
+        records.extend(findings.iter().map(|finding| problem(finding)));
+    }
+    records.push(json!({"record": "page-part", "title": "Hosts", "draw": "tiles"}));
+    records.extend(platform.hosts.iter().map(|host| tile(platform, host, &findings)));
+    if notes(reports).next().is_some() {
+        records.push(json!({"record": "page-part", "title": "Notes", "text": "These affect no status."}));
+        records.extend(notes(reports).map(|note| problem(&Finding { status: Status::Warn, ..note.clone() })));
+    }
+    let input = records.iter().map(|record| format!("{record}\n")).collect::<String>().into_bytes();
+    let title = format!(
+        "Cluster {} at {:.16} UTC",
+        platform.cluster.name,
+        cli::rfc3339(SystemTime::now()).to_string().replace('T', " ")
+    );
+    let options = RunOptions { input, max_output_bytes: 256 << 20, ..RunOptions::with_timeout(TIMEOUT) };
+    let output = process::run(catalog::command("page-render")?.args(["--title", &title]), &options)
+        .context("running page-render")?;
+    if !output.exit.success() {
+        return Err(Error::unavailable(
+            "running page-render",
+            String::from_utf8_lossy(&output.stderr).trim(),
+        ));
+    }
+    Ok(output.stdout)
+}
