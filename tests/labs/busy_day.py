@@ -251,4 +251,5 @@ def judge(directory):
     sys.exit("\n".join(errors) or None)
 
 
-{"play": play, "judge": judge}[sys.argv[1]](pathlib.Path(sys.argv[2]))
+if __name__ == "__main__":
+    {"play": play, "judge": judge}[sys.argv[1]](pathlib.Path(sys.argv[2]))

@@ -188,3 +188,5 @@ need_hardening_scanners() {
 }
 
 need_cargo_deny() { need_forge DENY cargo-deny=0.19.0; }
+
+need_browser() { need chromium=chromium && need_wheel PLAYWRIGHT playwright==1.55.0 playwright; }

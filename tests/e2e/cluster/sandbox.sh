@@ -7,9 +7,9 @@
 . "$(dirname "$0")/../lib.sh"
 is_root || skip "hosts need root"
 traces() {
-  { ip -o link | cut -d: -f2 && ip netns list && cut -d' ' -f2 /proc/mounts && ls -d "${TMPDIR:-/tmp}"/bareplane-* /sys/fs/cgroup/{,*/}sandbox; } 2>/dev/null | grep sandbox || true
-  pgrep -af 'systemd-nspawn.*sandbox' || true
-  ip route show 10.79.3.0/24 && { nft list ruleset 2>/dev/null | grep 10.79.3 || true; }
+  { ip -o link | cut -d: -f2 && ip netns list && cut -d' ' -f2 /proc/mounts && ls -d "${TMPDIR:-/tmp}"/bareplane-* /sys/fs/cgroup/{,*/}bpsandbox; } 2>/dev/null | grep bpsandbox || true
+  pgrep -af 'systemd-nspawn.*bpsandbox' || true
+  { ip route show table all && nft list ruleset; } 2>/dev/null | grep -F 10.79.3. || true
 }
 [ -z "$(traces)" ] || skip "this machine has a sandbox already"
 trap 'status=$?; "$ROOT/scripts/sandbox" down; end_test $status' EXIT

@@ -41,6 +41,6 @@ proved "harmless situations are quiet, and each fault is named"
 assert_records 'length <= 5 and (.[0].subject | contains("/shop")) and any(.subject | test("2[0-9]{2} workloads are down"))'
 proved "one cause sends $(wc -l <"$OUT") messages, and the first names the site"
 
-items=$(zabbix_sql zabbix "SELECT count(*) FROM items WHERE key_ LIKE 'bareplane.problem[%' AND name ~ '(ok|shop)-'")
+items=$(zabbix_sql "$ZABBIX" "SELECT count(*) FROM items WHERE key_ LIKE 'bareplane.problem[%' AND name ~ '(ok|shop)-'")
 [ "$items" = 0 ] || fail "$items items are about passing states, or about members of a group"
 proved "only what has sent a message has an item"

@@ -63,7 +63,7 @@ classes!(Install { AtOnce: disks, macs, bond, vlan; });
 
 /// What the image has beside Debian's essential packages.
 pub const IMAGE_PACKAGES: &str = "linux-image-amd64 initramfs-tools busybox zstd systemd-sysv systemd-timesyncd udev dbus kmod procps \
-    openssh-server sudo ca-certificates curl iproute2 nftables mdadm fdisk dosfstools e2fsprogs squashfs-tools \
+    openssh-server sudo apparmor distro-info-data ca-certificates curl iproute2 nftables mdadm fdisk dosfstools e2fsprogs squashfs-tools \
     efibootmgr shim-signed grub-efi-amd64 grub-efi-amd64-signed intel-microcode amd64-microcode \
     firmware-bnx2 firmware-bnx2x firmware-intel-misc firmware-qlogic firmware-realtek";
 

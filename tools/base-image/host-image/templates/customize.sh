@@ -19,4 +19,4 @@ echo 'GRUB_TIMEOUT=1 GRUB_CMDLINE_LINUX="console=ttyS0,115200 console=tty0"' >"$
 printf '[Network]\nManageForeignRoutes=no\nManageForeignRoutingPolicyRules=no\n' >"$1/etc/systemd/networkd.conf.d/bareplane.conf"
 chroot "$1" systemctl enable systemd-networkd
 # These are copies of the files of the machine that builds, and that one lists its arrays.
-: >"$1/etc/resolv.conf" && : >"$1/etc/hostname" && echo 'HOMEHOST <ignore>' >"$1/etc/mdadm/mdadm.conf"
+: >"$1/etc/resolv.conf" && : >"$1/etc/hostname" && printf 'HOMEHOST <ignore>\nMAILADDR root\n' >"$1/etc/mdadm/mdadm.conf"

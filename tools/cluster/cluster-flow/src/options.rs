@@ -122,6 +122,10 @@ impl Options {
                 };
                 return Err(usage_error(flow, format!("{flow} takes a platform document")).hint(hint));
             }
+            ([first, file], _) if !Path::new(first).exists() && Path::new(file).is_file() => {
+                return Err(usage_error(flow, format!("expected plan or apply, not {first}"))
+                    .hint("hosts are chosen by an option"));
+            }
             ([_, extra, ..], _) => {
                 return Err(usage_error(flow, format!("one argument too many: {extra}"))
                     .hint("give the document last, after `plan` or `apply`; hosts are chosen by an option"));

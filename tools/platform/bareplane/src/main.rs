@@ -10,7 +10,7 @@
 //! cluster-restore: bareplane-cluster
 //! kubeadm-restore: bareplane-cluster
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
-//! bareplane: wrote new.yaml; edit it, then run: cluster-up --plan new.yaml
+//! bareplane: wrote new.yaml; edit it, then run: cluster-up plan new.yaml
 //! bareplane: to apply that plan: cluster-up new.yaml
 //! 10.77.0.100
 //! ```

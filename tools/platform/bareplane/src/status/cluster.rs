@@ -214,7 +214,7 @@ pub(super) fn nodes(survey: &Survey) -> Report {
     versions.sort();
     versions.dedup();
     report.adopt(findings, |finding| match survey.platform.host(&finding.target) {
-        Some(_) if finding.check.contains("version") => survey.args.remote.flow_line("cluster-up --plan"),
+        Some(_) if finding.check.contains("version") => survey.args.remote.flow_line("cluster-up plan"),
         Some(host) if finding.check.starts_with("node-") => {
             kubectl(survey, &format!("describe node {}", host.name))
         }

@@ -78,7 +78,7 @@ pub(super) fn note(survey: &Survey) -> Option<Finding> {
     let why =
         format!("the document leaves these protections of bareplane-platform(5) off: {}", keys.join(", "));
     let mut report = Report::new("hardening");
-    let next = survey.args.remote.flow_line("cluster-up --plan");
+    let next = survey.args.remote.flow_line("cluster-up plan");
     report.add(Status::Warn, "not-hardened", &cluster.name, why, &next).severity = Severity::Info;
     report.findings.pop()
 }

@@ -1,11 +1,11 @@
-//! The status as a page: its areas, what to do, and the hosts.
+//! The status as a page: its areas, the hosts, and what to do.
 
 use std::time::{Duration, SystemTime};
 
 use cli::{Context, Error, Result};
 use platform::{Host, Platform};
 use process::RunOptions;
-use records::{Finding, Status};
+use records::Finding;
 use serde_json::{Value, json};
 
 use super::render::{advice_and_command, description, notes, summary, worst_first};
@@ -38,15 +38,18 @@ fn tile(platform: &Platform, host: &Host, findings: &[&Finding]) -> Value {
 pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>> {
     let area = |report: &Report| json!({"record": "page-part", "title": report.area, "status": report.status(), "text": summary(report)});
     let (mut records, findings): (Vec<_>, _) = (reports.iter().map(area).collect(), worst_first(reports));
+    records.push(json!({"record": "page-part", "title": "Hosts", "draw": "tiles"}));
+    records.extend(platform.hosts.iter().map(|host| tile(platform, host, &findings)));
     if !findings.is_empty() {
         records.push(json!({"record": "page-part", "title": "What to do", "text": "Causes come before their effects."}));
         records.extend(findings.iter().map(|finding| problem(finding)));
     }
-    records.push(json!({"record": "page-part", "title": "Hosts", "draw": "tiles"}));
-    records.extend(platform.hosts.iter().map(|host| tile(platform, host, &findings)));
     if notes(reports).next().is_some() {
         records.push(json!({"record": "page-part", "title": "Notes", "text": "These affect no status."}));
-        records.extend(notes(reports).map(|note| problem(&Finding { status: Status::Warn, ..note.clone() })));
+        records.extend(notes(reports).map(problem).map(|mut note| {
+            note["status"] = "note".into();
+            note
+        }));
     }
     let input = records.iter().map(|record| format!("{record}\n")).collect::<String>().into_bytes();
     let title = format!(

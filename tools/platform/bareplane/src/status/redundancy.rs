@@ -26,7 +26,7 @@ pub(super) fn judge(survey: &Survey, area: &mut Report) {
                 kubectl(survey, &shell_line(&["-n", namespace, "rollout", "restart", object]))
             }
             Some((namespace, object)) => kubectl(survey, &shell_line(&["-n", namespace, "describe", object])),
-            None if finding.check == "single-host" => survey.args.remote.flow_line("cluster-up --plan"),
+            None if finding.check == "single-host" => survey.args.remote.flow_line("cluster-up plan"),
             None => kubectl(survey, "describe nodes"),
         });
     }
