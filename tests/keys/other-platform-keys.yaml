@@ -17,7 +17,19 @@ hosts:
   - name: w1
     roles: [worker]
     ip: 192.0.2.31
+    uuid: 4c4c4544-0042-3510-8052-b4c04f333232
+    install: {disks: [S3Z9NB0K123456], macs: ["52:54:00:00:00:01"], bond: active-backup, vlan: 30}
     bmc: {address: 192.0.2.131, fingerprint: "sha256:abababababababababababababababababababababababababababababababab"}
+host_image:
+  authorized_keys: id_ed25519.pub
+  gateways: [192.0.2.1]
+  dns: [192.0.2.1]
+  ntp: [ntp.lan]
+  mirror: http://mirror.lan/debian
+  security_mirror: http://mirror.lan/security
+  packages: [smartmontools]
+  directory: /srv/hosts
+  url: http://files.lan/hosts
 addons: [{name: flannel, manifest: flannel.yaml}]
 hardening: {skip: [sshd-tries]}
 tls: {cert_file: /etc/site.crt, key: env:KEY}

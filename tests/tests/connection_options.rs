@@ -11,6 +11,7 @@ const OPTIONS: [&str; 6] =
 
 /// Commands that contain the client but lack some of the options, with the reason.
 const EXCEPTIONS: &[(&[&str], &str)] = &[
+    (&["bmc-control"], "takes each BMC's certificate from the document, and reaches it without a proxy"),
     (&["fluent-out"], "speaks the forward protocol, which has TLS but no HTTP proxy"),
     (
         &["db-capture", "kafka-lag", "kafka-relay", "kafka-topics", "record-clean", "stream-agg"],

@@ -74,6 +74,8 @@ pub(crate) fn cases(root: &Path) -> trycmd::TestCases {
 const COVERED_BY_WORKFLOW_TEST: &[(&str, &str)] = &[
     ("copy-diff", "streaming/capture.sh"),
     ("es-query", "logging/efk-ship.sh"),
+    ("host-image", "../slow-oracles/bare-metal"),
+    ("host-up", "../slow-oracles/bare-metal"),
     ("img-scan", "images/image-pipeline.sh"),
     ("zbx-send", "monitoring/zabbix.sh"),
     ("zbx-sync", "monitoring/zabbix.sh"),
