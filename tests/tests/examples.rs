@@ -23,7 +23,11 @@ fn examples_print_the_documented_output() {
     if is_full_run {
         sources.extend(["README.md", "CONTRIBUTING.md"].map(|name| root.join(name)));
         let docs = std::fs::read_dir(root.join("docs")).expect("docs is readable");
-        sources.extend(docs.flatten().map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|extension| extension == "md")));
+        sources.extend(
+            docs.flatten()
+                .map(|entry| entry.path())
+                .filter(|path| path.extension().is_some_and(|extension| extension == "md")),
+        );
     }
     let results = common::parallel_map(&sources, |source| run_examples(source, &tools));
     // A run for selected commands may find no runnable example.

@@ -130,6 +130,7 @@ fn updates(prober: &Prober) -> Option<Finding> {
             pending = pending_updates(&plan.lines, &pending, now);
         }
         // On a full disk, the next run tries again.
+        _ = fs::create_dir_all(STATE_DIR);
         _ = files::replace(
             &path,
             serde_json::json!(pending).to_string().as_bytes(),
