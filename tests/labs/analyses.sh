@@ -17,7 +17,7 @@ analyses_up() {
   mariadb_up "$WORK/maria" && nifi_up "$WORK/nifi"
   for name in shop web depot warehouse; do
     postgres_do pg -c "create database $name owner app"
-    export "${name^^}=postgres://app@${1:-127.0.0.1:$(cat pg/port)}/$name"
+    export "${name^^}=postgres://app@${1:-127.0.0.1:$(cat pg/port)}/$name${1:+?sslmode=disable}"
   done
   BILLING=mysql://app@127.0.0.1:$(cat maria/port)/shop
   export BILLING SHOP_PASSWORD=app-secret
