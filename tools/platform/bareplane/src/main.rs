@@ -11,7 +11,7 @@
 //! kubeadm-restore: bareplane-cluster
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
 //! bareplane: wrote new.yaml; edit it, then run: cluster-up plan new.yaml
-//! bareplane: to apply that plan: cluster-up new.yaml
+//! bareplane: to apply that plan: cluster-up apply new.yaml
 //! 10.77.0.100
 //! ```
 //!
