@@ -203,7 +203,7 @@ struct Args {
     /// Container image on Kubernetes [default: apache/spark:VERSION-python3]
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
-    /// Number of executors on Kubernetes [default: that of `workloads`, or 2]
+    /// Number of executors on Kubernetes, unless `workloads` has it [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     executors: Option<u32>,
     /// Exit at the end of the topics
