@@ -75,7 +75,8 @@ impl Tracker {
         let entries =
             fs::read(path).ok().filter(|_| is_recent).and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let tracker = Self { entries: entries.unwrap_or_default(), is_kept: false };
-        Self { is_kept: tracker.save(path).is_ok(), ..tracker }
+        // Without an earlier run, Zabbix may have these problems open already, so it counts for this one.
+        Self { is_kept: tracker.save(path).is_ok() && is_recent, ..tracker }
     }
 
     pub(in crate::status) fn save(&self, path: &Path) -> files::Result<()> {
