@@ -22,9 +22,10 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     excuse_outdated(survey, &mut components);
     let mut probes = survey.results(current.into_iter(), "components", &mut components);
     // If the API is away, the area says so already.
-    if !super::workloads::has_older_commands(survey) {
+    let has_lists = survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0));
+    if !has_lists || !super::workloads::has_older_commands(survey) {
         probes.extend(survey.cluster_result("objects", Probe::has_result, &mut Report::new("rollouts")));
-    } else if survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0)) {
+    } else {
         probes.extend(survey.cluster_result("objects", Probe::has_result, &mut workloads));
         if survey.is_unsupported("objects") {
             excuse_outdated(survey, &mut workloads);
