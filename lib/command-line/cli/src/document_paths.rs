@@ -95,7 +95,7 @@ pub fn default_platform() -> &'static str {
 }
 
 impl Input {
-    /// Nobody types a platform document, so a terminal stands for the default one.
+    /// Returns the default platform document if standard input is a terminal.
     pub(crate) fn default_document(&self) -> Option<Self> {
         let (_, reads) = crate::message::tool_and_input_records()?;
         let is_typed = matches!(self, Self::Stdin) && std::io::IsTerminal::is_terminal(&std::io::stdin());

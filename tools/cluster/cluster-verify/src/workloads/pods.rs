@@ -176,7 +176,7 @@ impl PodIndex {
             || metadata.controller().is_some_and(|owner| owner.kind == "Job");
         let (has_ended, is_deleted) =
             (matches!(&*status.phase, "Succeeded" | "Failed"), metadata.deletion_timestamp.is_some());
-        // Such a task has reported its end to whoever started it.
+        // Such a task has reported its end to its caller.
         if has_ended && is_batch && metadata.controller().is_none() && !is_deleted {
             return;
         }
