@@ -1,9 +1,19 @@
 # shellcheck shell=bash
 # Helpers for tests that follow a guide.
 
-# guide_step GUIDE N: prints the commands of a numbered step, or one that fails if there are none.
+# guide_step GUIDE N: prints the commands of a numbered step, or one that fails if there are none. Where the step shows
+# the whole pipeline.yaml, they edit it as a reader would: the part above the sinks stays as `init` has written it.
 guide_step() {
-  awk -v step="$2." '/^## / {is_step = $2 == step} /^```/ {is_shell = /sh$/; next} is_step && is_shell' "$ROOT/docs/$1.md" | grep . || echo false
+  awk -v step="$2." '
+    /^## / { is_step = $2 == step }
+    /^```/ { if (is_copied) print "END"; is_shell = /sh$/; is_document = is_copied = 0; next }
+    !is_step { next }
+    /^# pipeline.yaml$/ { is_document = 1 }
+    is_document && /^sinks:/ {
+      is_copied = 1
+      print "sed -i \047/^sinks:/,$d\047 pipeline.yaml && sed \"s|s3://lake/shop|$LAKE|\" >>pipeline.yaml <<\047END\047"
+    }
+    is_shell || is_copied' "$ROOT/docs/$1.md" | grep . || echo false
 }
 
 # edit_document FILTER [JQ_ARG…]: edits platform.yaml, or the file that DOCUMENT names.

@@ -127,6 +127,9 @@ def is_affected(inputs: Inputs, changed: Collection[str], sources: dict[str, lis
 
     def affects(name: str) -> bool:
         path = ROOT / name
+        # Cargo's record of a command's sources lacks the manifests.
+        if path.name == "Cargo.toml" and any(path.parent in source.parents for source in used):
+            return True
         is_named = path in used or not inputs.paths.isdisjoint(path.parents)
         is_shared = name.startswith(tuple(f"{directory}/" for directory in SHARED_DIRS))
         return is_named or bool(COMMON.fullmatch(name)) or (is_shared and not inputs.words.isdisjoint([path.stem, path.stem.replace("_", "-")]))

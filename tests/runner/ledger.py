@@ -6,7 +6,7 @@ import os
 import statistics
 import sys
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -78,6 +78,23 @@ def results_of(commit: str, entries: Iterable[Entry]) -> dict[str, Entry]:
         elif has_run or not earlier:
             results[entry.test] = entry
     return results
+
+
+def standing_results(history: Sequence[str], entries: Sequence[Entry], is_affected: Callable[[str, str], bool]) -> dict[str, Entry]:
+    """Returns the results of the first commit of a history, and the passes that are carried over from its ancestors.
+
+    `is_affected` tells whether the changes since a commit can affect a test. Only a test's newest result is considered.
+    """
+    newest: dict[str, Entry] = {}
+    tested = {entry.commit for entry in entries}
+    for commit in filter(tested.__contains__, history):
+        for test, result in results_of(commit, entries).items():
+            newest.setdefault(test, result)
+
+    def stands(result: Entry) -> bool:
+        return result.commit == history[0] or (result.outcome in PASSING and not is_affected(result.commit, result.test))
+
+    return {test: result for test, result in newest.items() if stands(result)}
 
 
 def durations(entries: Iterable[Entry]) -> dict[str, int]:

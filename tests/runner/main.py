@@ -2,6 +2,7 @@
 
 import argparse
 import dataclasses
+import functools
 import math
 import os
 import re
@@ -137,6 +138,21 @@ def affected(tests: Sequence[Test], base: str) -> list[Test]:
     return [test for test in tests if inputs.is_affected(inputs.inputs_of(test.name), names, sources)]
 
 
+def standing_results(tests: Sequence[Test]) -> dict[str, ledger.Entry]:
+    """Returns the results that count for HEAD. Without Cargo's record of the commands' sources, none is carried over."""
+    sources, names = inputs.sources_by_command(COMMANDS), {test.name for test in tests}
+
+    @functools.cache
+    def changed_since(commit: str) -> list[str]:
+        return (git("diff", "--name-only", "--no-renames", commit, "HEAD", "--") or "").splitlines()
+
+    def is_affected(commit: str, test: str) -> bool:
+        return not sources or inputs.is_affected(inputs.inputs_of(test), changed_since(commit), sources)
+
+    entries = [entry for entry in ledger.read(LEDGER) if entry.test in names]
+    return ledger.standing_results((git("rev-list", "HEAD") or "").split(), entries, is_affected)
+
+
 def select(args: argparse.Namespace) -> list[Test]:
     tests = [test for test in header.load(E2E, args.selectors) if test.is_smoke or not args.smoke]
     if args.release:
@@ -145,7 +161,7 @@ def select(args: argparse.Namespace) -> list[Test]:
     if args.shard:
         tests = planning.shard(tests, args.shard[0], args.shard[1], durations)
     if args.resume:
-        results = ledger.results_of(git("rev-parse", "HEAD") or "", ledger.read(LEDGER))
+        results = standing_results(tests)
         tests = [test for test in tests if test.name not in results or results[test.name].outcome not in ledger.PASSING]
     if args.affected:
         candidates = affected(tests, args.affected)
@@ -175,7 +191,7 @@ def main() -> int:
         print(f"run: {error}", file=sys.stderr)
         return 2
     if args.verdict:
-        return int(not print_verdict(git("rev-parse", "HEAD") or "", [test.name for test in tests], ledger.read(LEDGER)))
+        return int(not print_verdict(git("rev-parse", "HEAD") or "", [test.name for test in tests], standing_results(tests), ledger.read(LEDGER)))
     if args.save_durations:
         planning.write_durations(planning.read_durations() | ledger.durations(ledger.read(LEDGER)))
         return 0

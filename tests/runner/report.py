@@ -3,8 +3,8 @@
 import os
 import platform
 import re
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -84,9 +84,9 @@ class Report:
                 self.add("failed", name, f"{status}; log: {result.log}", ended.seconds)
 
 
-def print_verdict(commit: str, tests: Sequence[str], entries: Sequence[ledger.Entry]) -> bool:
+def print_verdict(commit: str, tests: Sequence[str], results: Mapping[str, ledger.Entry], entries: Sequence[ledger.Entry]) -> bool:
     """Prints what has not simply passed on a commit, and the counts. Returns whether every test has passed."""
-    results = ledger.results_of(commit, entries)
+    carried: defaultdict[str, list[str]] = defaultdict(list)
     caveats = {entry.test: entry.caveat for entry in entries if entry.commit == commit and entry.caveat}
     counts: Counter[str] = Counter()
     for test in tests:
@@ -95,9 +95,13 @@ def print_verdict(commit: str, tests: Sequence[str], entries: Sequence[ledger.En
             outcome, detail = result.outcome, ", ".join(f"without {part}" for part in result.skipped_parts)
         else:
             outcome, detail = "not run", result.outcome if result else f"only with {caveats[test]}" if test in caveats else ""
+        if result and result.commit != commit:
+            carried[result.commit].append(test)
         counts[outcome] += 1
         if outcome != "passed" or detail:
             print(f"{outcome}: {test}" + (f" ({detail})" if detail else ""))
         print_late(test, result.timings if result else ())
+    for earlier, names in carried.items():
+        print(f"carried over from {earlier[:9]}, since no later change can affect them:", *names)
     print(f"{commit[:9]}:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in ("passed", "failed", "flaky", "not run")))
     return counts["failed"] + counts["not run"] == 0

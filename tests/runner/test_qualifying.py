@@ -50,6 +50,8 @@ class Inputs(unittest.TestCase):
             ("images/img-label", "lib/formats/oci/src/lib.rs", True),
             ("cluster/cluster-up-second-run", "lib/clients/ssh/src/lib.rs", True),
             ("images/img-label", "tests/e2e/lib.sh", True),
+            ("images/img-label", "lib/formats/oci/Cargo.toml", True),
+            ("images/img-label", "lib/clients/ssh/Cargo.toml", False),
             ("images/img-label", "docs/delivery.md", False),
             ("cluster/cert-expiry", "lib/formats/oci/src/lib.rs", False),
             ("cluster/cert-expiry", "tests/e2e/images/img-label.sh", False),
@@ -162,6 +164,21 @@ class Checkouts(unittest.TestCase):
         program.touch()
         os.utime(program, (built_at, built_at))
         program.with_suffix(".d").write_text(f"{program}: {self.top}/first/tools/a/tool/main.rs\n")
+
+    def test_a_pass_is_carried_over_until_a_change_can_affect_it(self):
+        self.build(built_at=time.time() + 60)
+        (self.top / "control/fail-three").touch()
+        self.run_in("first", "--resume")
+        (self.top / "control/fail-three").unlink()
+        (self.top / "first/docs/guide.md").write_text(": edited\n")
+        self.git("first", "commit", "-am", "guide")
+        self.assertEqual(self.run_in("first", "--verdict")[0], 1)
+        self.assertEqual(self.run_in("first", "--resume"), (0, ["one", "three"]))
+        self.assertEqual(self.run_in("first", "--verdict")[0], 0)
+        self.assertRegex(self.output, r"carried over from \w+, .*: a/two\n")
+        (self.top / "first/tools/a/tool/main.rs").write_text("changed")
+        self.git("first", "commit", "-am", "tool")
+        self.assertEqual(self.run_in("first", "--resume"), (0, ["two"]))
 
     def test_a_broken_guide_loses_its_cached_pass_and_selects_its_test(self):
         self.build(built_at=time.time())

@@ -40,6 +40,16 @@ prepare_soak() {
 
 measure_footprint() { python3 "$ROOT/tests/soak/footprint.py" "$CLUSTER_LAB" "$CLUSTER_STATE/disks" "$BAREPLANE_BIN" >"$RESULTS/footprint-$1"; }
 
+# make_change NUMBER: makes a third of the soak's CHANGES, once the platform has recovered. Each is a function that succeeds
+# if its change has taken effect.
+make_change() {
+  local index
+  check "the status is green before change $1" finally 400 has_green_status platform.yaml
+  for ((index = $1 * ${#CHANGES[@]} / 3; index < ($1 + 1) * ${#CHANGES[@]} / 3; index++)); do
+    check "${CHANGES[index]//_/ }" "${CHANGES[index]}"
+  done
+}
+
 # run_faults SERVER…: a step that is late delays the later ones, so that no fault and no pause gets shorter.
 run_faults() {
   local origin second action kind host

@@ -56,6 +56,8 @@ class Verdicts(unittest.TestCase):
 
     def test_an_hour_has_each_kind_and_two_faults_at_once(self):
         for seed in range(50):
-            faults = timetable.plan(seed, 3600, ["elasticsearch", "zabbix", "registry", "git"])
+            faults, changes = timetable.plan(seed, 3600, ["elasticsearch", "zabbix", "registry", "git"])
+            self.assertEqual(len(changes), 3)
+            self.assertFalse([fault for fault in faults for time in changes if fault.start <= time <= fault.end])
             self.assertEqual(len({fault.kind for fault in faults if fault.end - fault.start > 300}), 7)
             self.assertEqual(max(sum(other.start <= fault.start < other.end for other in faults) for fault in faults), 2)

@@ -59,7 +59,7 @@ class Soak:
         for when, action, kind, host in (line.split(" ") for line in self.read("faults")):
             if action == "break":
                 starts[kind, host] = float(when)
-            else:
+            elif action == "mend":
                 self.faults.append(Fault(kind, host, starts.pop((kind, host)), float(when)))
         self.faults.sort(key=lambda fault: fault.start)
 

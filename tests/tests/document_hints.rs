@@ -153,6 +153,26 @@ impl Kind {
         assert!(count > 300 && failures.is_empty(), "{count} hints\n{}", failures.join("\n"));
     }
 
+    /// Puts each example that a message can show into a valid document.
+    fn try_examples(&self, examples: &'static str) {
+        let (keys, mut failures) = (self.keys(), Vec::new());
+        for line in examples.lines() {
+            let kind = yaml::DocumentKind { key: "", file_name: "", examples: line };
+            let found = keys
+                .iter()
+                .find_map(|(path, key)| Some((path, key, kind.example(&path.replace("[]", "[0]"))?)));
+            let Some((path, (document, pointer), example)) = found else {
+                failures.push(format!("{line}: no such key"));
+                continue;
+            };
+            let mut problems =
+                self.problems_at(&with_value(document, pointer, read_yaml(example).expect(line)), path);
+            problems.retain(|problem| !CONFLICTS.iter().any(|text| problem.message.contains(text)));
+            failures.extend(problems.iter().map(|problem| format!("{line}: {problem}")));
+        }
+        assert!(failures.is_empty(), "{}", failures.join("\n"));
+    }
+
     /// Empties each key, follows the warning, and returns the keys that have one.
     fn protections(&self) -> BTreeSet<String> {
         let mut warned = BTreeSet::new();
@@ -211,6 +231,16 @@ fn advice_for_a_platform_removes_the_problem() {
 #[test]
 fn advice_for_a_pipeline_removes_the_problem() {
     PIPELINE.follow_advice();
+}
+
+#[test]
+fn examples_for_a_platform_are_valid() {
+    PLATFORM.try_examples(include_str!("../../lib/documents/platform/examples.txt"));
+}
+
+#[test]
+fn examples_for_a_pipeline_are_valid() {
+    PIPELINE.try_examples(include_str!("../../lib/documents/pipeline/examples.txt"));
 }
 
 fn assert_warned(kind: &Kind, paths: &str) {

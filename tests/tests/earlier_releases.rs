@@ -30,6 +30,11 @@ fn runs_of_e29955f3_keep_their_status() {
     replay("e29955f3");
 }
 
+#[test]
+fn runs_of_8db72d66_keep_their_status() {
+    replay("8db72d66");
+}
+
 fn replay(commit: &str) {
     if let Some(release) = std::env::var_os(RELEASE_VARIABLE) {
         return recorded::cases(Path::new(&release)).timeout(Duration::from_mins(2)).run();

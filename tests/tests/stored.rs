@@ -21,7 +21,8 @@ fn commands_resume_from_every_stored_sample() {
             continue;
         }
         let script = fs::read_to_string(sample.path().join("goes-on")).expect("a sample has a script");
-        if common::uses_skipped_tool(&script) {
+        // A sample with heavy servers names the end-to-end test that runs it.
+        if common::uses_skipped_tool(&script) || script.contains("tests/e2e/") {
             continue;
         }
         common::build(

@@ -102,8 +102,12 @@ fn parse_and_run<A: Parser>(
     let args =
         A::from_arg_matches(&matches).map_err(|error| usage_error(&command, tool.source, &argv, &error))?;
     let is_text = matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()));
+    if message::shows_progress() {
+        crate::progress::start(tool.name);
+    }
     let mut out = Out::new(if is_text { Format::Text } else { Format::Json });
     let run_result = run(&args, &mut out);
+    crate::Progress::stop();
     // Flush first, so that records printed before a failure precede its message.
     let flush_result = out.flush();
     let answer = run_result?;

@@ -171,6 +171,7 @@ impl Input {
         match self {
             Self::Stdin => {
                 if io::stdin().is_terminal() {
+                    crate::Progress::stop();
                     crate::info("reading what you type: end with Ctrl-D, or redirect a file with <");
                 }
                 io::stdin().as_fd().try_clone_to_owned().map(File::from)

@@ -28,6 +28,11 @@ pub(crate) fn init(settings: LogSettings) {
     let _ = LOG_SETTINGS.set(settings);
 }
 
+/// Whether a person wants to read about a run that goes well.
+pub(crate) fn shows_progress() -> bool {
+    LOG_SETTINGS.get().is_some_and(|settings| !settings.is_quiet && !settings.is_json)
+}
+
 /// Returns the name of the running command and the JSON Schema of its input.
 pub(crate) fn tool_and_input_records() -> Option<(&'static str, Schemas)> {
     LOG_SETTINGS.get().map(|settings| (settings.tool, settings.reads))
@@ -88,7 +93,7 @@ fn log(level: &str, message: &str, hint: Option<&str>) {
     let defaults = LogSettings::default();
     let settings = LOG_SETTINGS.get().unwrap_or(&defaults);
     let (message, hint) = (&without_private_keys(message), hint.map(without_private_keys));
-    let mut lines = crate::progress::take_clear_sequence().to_owned();
+    let mut lines = String::new();
     if settings.is_json {
         let time = crate::rfc3339(SystemTime::now()).to_string();
         let line = serde_json::json!({"time": time, "level": level, "tool": settings.tool, "message": message, "hint": hint});
@@ -107,6 +112,7 @@ fn log(level: &str, message: &str, hint: Option<&str>) {
         };
         lines = lines.lines().flat_map(|line| [format!("<{priority}>{line}"), "\n".to_owned()]).collect();
     }
+    crate::Progress::make_room();
     // If standard error is closed, there is nowhere to report that.
     let _ = InterruptibleWriter::new(std::io::stderr().lock()).write_all(lines.as_bytes());
 }

@@ -7,6 +7,7 @@ use process::InterruptibleWriter;
 use records::Finding;
 use serde::Serialize;
 
+use crate::progress::SharedOutput;
 use crate::text_format::TextFormatter;
 use crate::{Answer, Error, Format, Result};
 
@@ -17,7 +18,7 @@ use crate::{Answer, Error, Format, Result};
 /// by a stalled reader fails.
 #[derive(Debug)]
 pub struct Out {
-    sink: BufWriter<InterruptibleWriter<Stdout>>,
+    sink: BufWriter<SharedOutput<InterruptibleWriter<Stdout>>>,
     is_closed: bool,
     formatter: Option<TextFormatter>,
     /// The start of a row whose line has not ended yet; only used for text.
@@ -29,7 +30,10 @@ impl Out {
     pub fn new(format: Format) -> Self {
         let formatter = (format == Format::Text).then(TextFormatter::for_stdout);
         Self {
-            sink: BufWriter::with_capacity(64 << 10, InterruptibleWriter::new(io::stdout())),
+            sink: BufWriter::with_capacity(
+                64 << 10,
+                SharedOutput::new(InterruptibleWriter::new(io::stdout())),
+            ),
             is_closed: false,
             formatter,
             partial_row: Vec::new(),
@@ -138,7 +142,7 @@ impl Out {
     pub fn wait_until_consumed(&mut self) -> Result<bool> {
         self.flush()?;
         if !self.is_closed {
-            let drain_result = self.sink.get_ref().wait_until_drained();
+            let drain_result = self.sink.get_ref().writer.wait_until_drained();
             self.check_write(drain_result)?;
         }
         Ok(!self.is_closed)

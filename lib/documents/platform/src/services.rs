@@ -107,7 +107,7 @@ pub struct Notify {
     /// The times at which warnings are raised, such as `mon-fri 08:00-18:00 Europe/Berlin`; absent for all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub working_hours: Option<String>,
-    /// The interval at which a failure is sent again until somebody acknowledges it; absent to send it once.
+    /// The interval at which a failure is sent again until it is acknowledged; absent to send it once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeat: Option<String>,
     /// A message that keeps passing through Zabbix, so that its absence can be reported; absent for none.

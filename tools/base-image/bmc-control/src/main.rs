@@ -1,6 +1,6 @@
 //! Switches a server on or off through its BMC, or boots it once from an image.
 //!
-//! The BMC must report the host's `uuid` before anything changes, so a mistyped address switches off nobody else's server.
+//! The BMC must report the host's `uuid` before anything changes, so a mistyped address cannot switch off another server.
 //! Each state is read back. The address, the login and the certificate are those of the host's `bmc` and of `logins.bmc`.
 //!
 //! ```sh

@@ -28,7 +28,7 @@
 //!
 //! # The host's key
 //!
-//! Each ISO file has a key for sshd that only its live system uses, and that this machine then knows. Whoever can read the
+//! Each ISO file has a key for sshd that only its live system uses, and that this machine then knows. Any user who can read the
 //! file can pass for that system. So its name is random, and no secret is sent to it. Do not let the web server list the
 //! directory.
 //!

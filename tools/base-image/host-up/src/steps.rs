@@ -38,6 +38,7 @@ impl Report {
             &RunOptions::with_timeout(Duration::from_hours(24)),
         )
         .context(format!("running {}", words[0]))?;
+        cli::Progress::make_room();
         _ = std::io::stderr().write_all(&output.stderr);
         self.lines.extend(output.stdout);
         let status =

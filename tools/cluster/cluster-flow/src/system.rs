@@ -186,6 +186,7 @@ impl System for Machine {
         let line = format!("{line}\n");
         let mut out = self.out.borrow_mut();
         if stream == Stream::Stderr {
+            cli::Progress::make_room();
             // If standard error is closed, there is nowhere to report that.
             io::stderr().write_all(line.as_bytes()).ok();
         } else if let Err(error) = out.write(line.as_bytes()).and_then(|()| out.flush()) {

@@ -125,6 +125,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         command_stderr: Vec::new(),
     };
     let (outcome, tries) = pusher.run_with_retries();
+    cli::Progress::make_room();
     let _ = std::io::stderr().write_all(&pusher.command_stderr);
     pusher.report(outcome, tries, out)
 }

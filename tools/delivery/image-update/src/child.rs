@@ -44,6 +44,7 @@ impl Output {
     }
 
     pub(crate) fn print_messages(&self) {
+        cli::Progress::make_room();
         let _ = std::io::stderr().write_all(&self.stderr);
     }
 }

@@ -42,6 +42,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
         out.emit(&build)?;
         return Ok(Answer::Yes);
     };
+    if args.out.is_none() {
+        cli::Progress::stop();
+    }
     let mut follow_result = follow(&jenkins, args, build_ref, &mut build, &mut *log);
     if follow_result.is_err() && run_context.stop.signal().is_some() && args.cancel_on_signal {
         follow_result = cancel(args, build_ref, &mut build);

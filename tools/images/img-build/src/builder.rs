@@ -95,6 +95,7 @@ impl<'a> Builder<'a> {
 
     /// Runs a command, sending its output to this process's standard error.
     fn run(&self, argv: Vec<OsString>) -> cli::Result<()> {
+        cli::Progress::stop();
         let mut argv = argv.into_iter();
         let program = argv.next().unwrap_or_default();
         let name = program.to_string_lossy();

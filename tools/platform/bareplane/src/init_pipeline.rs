@@ -65,8 +65,11 @@ pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
 
 /// Returns the entries of `tables`: those of `--table`, or all that the user can read.
 fn select_tables(url: &str, args: &PipelineArgs) -> Result<Vec<String>> {
-    let try_reading =
-        |name: &String| describe::<Value>(url, args, &["--describe", &format!("--table={name}")]).map(drop);
+    let progress = cli::Progress::default();
+    let try_reading = |name: &String| {
+        progress.update(format!("reading the table {name}"));
+        describe::<Value>(url, args, &["--describe", &format!("--table={name}")]).map(drop)
+    };
     let names: Vec<String> = describe(url, args, &["--describe=tables"])?;
     if !args.table.is_empty() {
         args.table.iter().try_for_each(try_reading)?;

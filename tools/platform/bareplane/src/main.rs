@@ -152,6 +152,8 @@ enum Command {
     Monitor(status::monitor::MonitorArgs),
     /// Run the checks of this host, and print their results; for `status`
     Probe(status::host::ProbeArgs),
+    /// Send the result of another check to Zabbix; for monitor-check
+    Report(status::check_result::ReportArgs),
     /// List what was applied, where and when
     History(history::HistoryArgs),
     #[command(external_subcommand)]
@@ -205,6 +207,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Some(Command::Init(options)) => init::run(options, out),
         Some(Command::Status(options)) => status::run(options, args.format.unwrap_or(by_terminal), out),
         Some(Command::Monitor(options)) => status::monitor::run(options, out),
+        Some(Command::Report(options)) => status::check_result::run(options, out),
         Some(Command::Probe(options)) => status::host::run(options, out),
         Some(Command::History(options)) => history::run(options, is_text(by_terminal)?, out),
         Some(Command::Other(argv)) => {

@@ -262,7 +262,7 @@ pub(super) fn certificates(survey: &Survey) -> Report {
         let on_host = |finding: Finding| Finding { target: format!("{host} {}", finding.target), ..finding };
         let findings = probe.records("finding").into_iter().map(on_host).collect();
         report.adopt(findings, |finding| match finding.check.as_str() {
-            "expiry" | "stale" | "not-restarted" => survey.args.remote.flow_line("cluster-renew --plan"),
+            "expiry" | "stale" | "not-restarted" => survey.args.remote.flow_line("cluster-renew plan"),
             _ => survey.ssh(
                 host,
                 &format!("{} scan --format text", survey.args.remote.remote_command("cert-expiry")),

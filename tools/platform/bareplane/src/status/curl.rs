@@ -28,7 +28,7 @@ pub(super) fn post(platform: &Platform, url: &str) -> Options {
     options
 }
 
-/// Sends a body, and returns the response. The CA file is used if it exists.
+/// Sends a body of any size, and returns the response.
 pub(super) fn send(mut options: Options, body: &str, ca_file: &str, context: &str) -> Result<Vec<u8>> {
     // A full disk does not affect /run.
     let mut file = tempfile::NamedTempFile::new_in("/run").context(context)?;
@@ -39,6 +39,11 @@ pub(super) fn send(mut options: Options, body: &str, ca_file: &str, context: &st
     } else {
         ("data-binary", format!("@{path}"))
     });
+    run(options, ca_file, context)
+}
+
+/// Returns the response. The CA file is used if it exists.
+pub(super) fn run(mut options: Options, ca_file: &str, context: &str) -> Result<Vec<u8>> {
     options.extend(Path::new(ca_file).exists().then(|| ("cacert", ca_file.to_owned())));
     let mut curl = Command::new("curl");
     curl.args(["--disable", "--silent", "--show-error", "--globoff", "--config", "-"]);

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::curl;
 use super::probes::RATES_DIR;
-use super::render::zabbix_value;
+use super::zabbix;
 
 const MAX_PAUSE: Duration = Duration::from_mins(4);
 const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
@@ -42,7 +42,7 @@ fn notify(platform: &Platform) -> Option<&Notify> {
 pub(super) fn value(platform: &Platform) -> Option<Value> {
     notify(platform)?.heartbeat.as_ref()?;
     let is_midnight = UNIX_EPOCH.elapsed().is_ok_and(|time| time.as_secs() % 86_400 < 70);
-    Some(zabbix_value(
+    Some(zabbix::value(
         &platform.zabbix_cluster_host(),
         "bareplane.heartbeat",
         if is_midnight { "0" } else { "1" },
@@ -67,8 +67,9 @@ impl Api<'_> {
             Some(token) => options.push(("header", format!("Authorization: Bearer {token}"))),
             None => {}
         }
-        options.push(("max-time", "5".to_owned()));
-        curl::send(options, &request.to_string(), CA_FILE, CONTEXT)
+        // The body may have a password, so it goes into no file.
+        options.extend([("max-time", "5".to_owned()), ("data-raw", request.to_string())]);
+        curl::run(options, CA_FILE, CONTEXT)
     }
 
     fn call(&self, method: &str, parameters: &Value, token: Option<&str>) -> Result<Value> {

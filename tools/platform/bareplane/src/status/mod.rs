@@ -2,10 +2,12 @@
 //!
 //! `host` runs the checks of one host. `probes` starts it on all, runs the local checks, and has `output` validate them.
 //! `cluster`, `services` and their siblings turn that into a `Report` for each area, and `render` prints the reports.
-//! `monitor` does the same on one host, and sends what `problems` makes of the reports to Zabbix.
+//! `monitor` does the same on one host, and sends what `problems` makes of the reports to Zabbix. `check_result` sends
+//! the findings of any other command; both speak the protocol in `zabbix`.
 
 mod backups;
 mod causes;
+pub(crate) mod check_result;
 mod cluster;
 mod components;
 mod curl;
@@ -29,6 +31,7 @@ mod sites;
 mod tests;
 mod watchdog;
 mod workloads;
+mod zabbix;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,31 +1,29 @@
 //! The subcommand `monitor`: runs the checks of one host, and sends its problems to Zabbix.
 
 use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
 use std::time::Duration;
 use std::{fs, path::Path};
 
 use cli::{Answer, Context, Error, Input, Out, Result};
 use platform::alerting::WorkingHours;
 use platform::{Host, Platform, Role};
-use process::{ProcessExit, RunOptions};
 use records::{Finding, Severity};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::heartbeat::{self, Outage};
 use super::host::{Caller, Prober, Settings};
 use super::operation::Operation;
 use super::probes::{Probes, RATES_DIR};
 use super::problems::{Situation, Tracker};
-use super::render::{check_value, worst_first, zabbix_value};
+use super::render::{check_value, worst_first};
 use super::report::Report;
 use super::watchdog::Watchdog;
+use super::zabbix::{self, Triggers};
 use super::{Scope, StatusArgs, Survey, problems};
 use crate::remote::RemoteArgs;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(40);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const SEND_TIMEOUT: Duration = Duration::from_mins(1);
 pub(super) const STATE_DIR: &str = "/var/lib/bareplane/monitor";
 /// The item by which one host says why another is silent or out of order.
 const EXCUSE_KEY: &str = "bareplane.excuse";
@@ -55,7 +53,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     }
     let invalid = |reason: &str| Error::invalid(format!("reading {}", args.file), reason);
     let host = platform.host(&name).ok_or_else(|| invalid(&format!("no host is called {name}")))?;
-    let zabbix = platform.endpoints.zabbix.as_ref().ok_or_else(|| invalid("it has no endpoints.zabbix"))?;
+    let endpoint = platform.endpoints.zabbix.as_ref().ok_or_else(|| invalid("it has no endpoints.zabbix"))?;
     fs::create_dir_all(RATES_DIR).unwrap_or_else(|error| cli::warn(format!("creating {RATES_DIR}: {error}")));
     let args =
         &StatusArgs { remote: RemoteArgs::for_hints(&args.commands), pipeline: Vec::new(), timeout: None };
@@ -76,7 +74,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     let operation = Operation::seen_by(&survey(Scope::Host(&name)), &name);
     let mut values = Vec::new();
     if let Operation::Running(hosts) = &operation {
-        values.extend(hosts.iter().map(|host| zabbix_value(host, EXCUSE_KEY, "planned")));
+        values.extend(hosts.iter().map(|host| zabbix::value(host, EXCUSE_KEY, "planned")));
     }
     values.extend(summaries(host, &own, &cluster));
     let situation =
@@ -87,12 +85,12 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         let hosts = unready.filter_map(|finding| {
             platform.hosts.iter().find(|host| platform.matches_node_name(host, &finding.target))
         });
-        values.extend(hosts.map(|host| zabbix_value(&host.name, EXCUSE_KEY, "not ready")));
+        values.extend(hosts.map(|host| zabbix::value(&host.name, EXCUSE_KEY, "not ready")));
         values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, &situation, "cluster-problems"));
         values.extend(heartbeat::value(platform));
     }
     values.iter().try_for_each(|value| out.emit(value))?;
-    let result = send(&values, &zabbix.server, &platform.psk_identity());
+    let result = send(&values, &endpoint.server, &platform.psk_identity());
     let sent_file = Path::new(STATE_DIR).join("sent");
     let mut outage = None;
     // Until the first success, cluster-up is watching.
@@ -196,38 +194,19 @@ fn summaries(host: &Host, own: &[Report], cluster: &[Report]) -> Vec<Value> {
     if checks.is_empty() {
         checks.push(("systemctl", worst_first(own)));
     }
-    let discovery: Value =
-        checks.iter().map(|(name, _)| json!({"{#CHECK}": name, "{#TRIGGERS}": "none"})).collect();
+    let discovery = zabbix::checks(&host.name, checks.iter().map(|(name, _)| *name), Triggers::None);
     let values = checks.iter().map(|(name, findings)| check_value(&host.name, name, findings));
-    std::iter::once(zabbix_value(&host.name, "bareplane.checks", &discovery.to_string()))
-        .chain(values)
-        .collect()
+    std::iter::once(discovery).chain(values).collect()
 }
 
 /// Fails unless Zabbix accepts the lists. A problem whose item does not exist yet is sent again by the next run.
 fn send(values: &[Value], server: &str, psk_identity: &str) -> Result<()> {
-    let mut command = Command::new("zbx-send");
-    command.args([
-        "--server",
-        server,
-        "--psk-identity",
-        psk_identity,
-        "--psk",
-        "file:/etc/bareplane/agents/zabbix.psk",
-    ]);
+    let options = ["--psk-identity", psk_identity, "--psk", "file:/etc/bareplane/agents/zabbix.psk"];
+    let context = format!("sending to {server}");
     // Zabbix 7 reloads its configuration every ten seconds.
-    command.args(["--discovery-timeout", "15s"]);
-    let input = values.iter().map(|value| format!("{value}\n")).collect::<String>().into_bytes();
-    let output = process::run(&mut command, &RunOptions { input, ..RunOptions::with_timeout(SEND_TIMEOUT) })
-        .context("running zbx-send")?;
-    let (context, messages) = (format!("sending to {server}"), String::from_utf8_lossy(&output.stderr));
-    if !matches!(output.exit, ProcessExit::Code(0 | 1)) {
-        return Err(Error::unavailable(context, messages.lines().next().unwrap_or("no response")));
-    }
-    let mut refused = serde_json::Deserializer::from_slice(&output.stdout)
-        .into_iter::<Value>()
-        .map_while(std::result::Result::ok);
-    refused.find(|item| item["key"] == problems::LIST_KEY).map_or(Ok(()), |item| {
+    let delivery =
+        zabbix::send(server, &options, Duration::from_secs(15), values).map_err(Error::retryable)?;
+    delivery.refused.iter().find(|item| item["key"] == problems::LIST_KEY).map_or(Ok(()), |item| {
         let reason = format!("it accepts no values for the host {}", item["host"]);
         Err(Error::unavailable(context, reason)
             .hint("`cluster-up --part monitoring` creates the host and links its template"))

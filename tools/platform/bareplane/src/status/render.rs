@@ -7,9 +7,10 @@ use cli::{Out, Result};
 use exposition::MetricsPage;
 use platform_records::AreaStatus;
 use records::{Finding, Severity, Status};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::report::{Report, rank};
+use super::zabbix::{self, Triggers};
 use crate::Format;
 
 const STATUSES: [(Status, &str, &str); 5] = [
@@ -120,10 +121,6 @@ fn metrics(cluster: &str, reports: &[Report]) -> String {
     page.finish()
 }
 
-pub(super) fn zabbix_value(host: &str, key: &str, value: &str) -> Value {
-    json!({"record": "zabbix-value", "host": host, "key": key, "value": value})
-}
-
 pub(super) fn is_critical(finding: &Finding) -> bool {
     finding.status == Status::Fail && finding.severity >= Severity::High
 }
@@ -133,18 +130,13 @@ pub(super) fn check_value(host: &str, check: &str, findings: &[&Finding]) -> Val
     let line =
         |finding: &&Finding| format!("{} of {}: {}", finding.check, finding.target, description(finding));
     let lines = findings.iter().take(100).map(line).collect::<Vec<_>>().join("\n");
-    let text = match findings.first() {
-        None => "ok".to_owned(),
-        Some(worst) if is_critical(worst) => format!("critical: {lines}"),
-        Some(_) => format!("warning: {lines}"),
-    };
-    zabbix_value(host, &format!("bareplane.check[{check}]"), &text)
+    zabbix::summary(host, check, findings.first().map(|worst| is_critical(worst)), &lines)
 }
 
 /// Returns the discovery and the values of that template, with a check for each area.
 fn zabbix_values(cluster: &str, reports: &[Report]) -> Vec<Value> {
     let reports: Vec<_> = reports.iter().filter(|report| report.status() != Status::NotApplicable).collect();
-    let discovery: Value = reports.iter().map(|report| json!({"{#CHECK}": report.area})).collect();
+    let discovery = zabbix::checks(cluster, reports.iter().map(|report| report.area), Triggers::All);
     let checks = reports.iter().map(|report| check_value(cluster, report.area, &worst_first([*report])));
-    std::iter::once(zabbix_value(cluster, "bareplane.checks", &discovery.to_string())).chain(checks).collect()
+    std::iter::once(discovery).chain(checks).collect()
 }

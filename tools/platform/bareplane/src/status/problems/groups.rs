@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster_records::alarms::Origin;
 
-use super::problem::{self, Problem, level};
+use super::problem::{self, Problem};
 use super::tracker::Tracker;
 use super::{Notice, period};
 use crate::plural;
+use crate::status::zabbix::{level, plain_title};
 
 /// The runs after its last growth for which a group takes any problem of its kind.
 const OPEN_RUNS: u32 = 15;
@@ -113,7 +114,7 @@ pub(super) fn listing(members: &[&Problem]) -> String {
     let lines: String = members
         .iter()
         .take(MAX_NAMED)
-        .flat_map(|member| ["\n- ".to_owned(), problem::plain_title(&member.title())])
+        .flat_map(|member| ["\n- ".to_owned(), plain_title(&member.title())])
         .collect();
     let rest = members.len().saturating_sub(MAX_NAMED);
     if rest == 0 { lines } else { format!("{lines}\n- and {rest} more") }

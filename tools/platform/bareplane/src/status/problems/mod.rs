@@ -19,8 +19,9 @@ use self::groups::{Cause, Group};
 use self::problem::Problem;
 pub(super) use self::tracker::Tracker;
 use super::operation::Operation;
-use super::render::{worst_first, zabbix_value};
+use super::render::worst_first;
 use super::report::Report;
+use super::zabbix::{self, Notice, ProblemItems};
 
 pub(super) const LIST_KEY: &str = "bareplane.open";
 /// Zabbix cuts a text at 65,535 bytes. The open alarms come first, and then the worst problems.
@@ -31,21 +32,6 @@ const MAX_RAISED: usize = 50;
 pub(super) struct Situation<'a> {
     pub(super) operation: &'a Operation,
     pub(super) is_working_time: bool,
-}
-
-/// An alarm, as Zabbix gets it.
-struct Notice {
-    id: String,
-    title: String,
-    text: String,
-    /// The area that must have been checked for it to end.
-    area: &'static str,
-    check: String,
-    object: String,
-    namespace: String,
-    is_urgent: bool,
-    /// How many runs must see it, and within which time.
-    delay: (u8, &'static str),
 }
 
 fn period(runs: u8) -> (u8, &'static str) {
@@ -193,20 +179,10 @@ pub(super) fn values(
     let mut list: BTreeSet<_> = unchecked_areas.iter().map(|area| format!("unchecked={area}")).collect();
     let open = tracker.entries.iter().filter(|(_, entry)| entry.is_raised).map(|(id, _)| id);
     list.extend(open.chain(&present).take(MAX_LISTED).cloned());
-    let row = |notice: &Notice| {
-        json!({"{#ID}": notice.id, "{#TITLE}": problem::plain_title(&notice.title), "{#AREA}": notice.area, "{#CHECK}": notice.check,
-            "{#LEVEL}": problem::level(notice.is_urgent), "{#COUNT}": notice.delay.0, "{#PERIOD}": notice.delay.1,
-            "{#NAMESPACE}": notice.namespace, "{#OBJECT}": problem::plain_title(&notice.object)})
-    };
-    let discovery = notices.iter().map(row).collect::<Value>().to_string();
-    let values = notices
-        .iter()
-        .map(|notice| zabbix_value(host, &format!("bareplane.problem[{}]", notice.id), &notice.text));
-    [
-        zabbix_value(host, "bareplane.problems", &discovery),
-        zabbix_value(host, LIST_KEY, &json!(list).to_string()),
-    ]
-    .into_iter()
-    .chain(values)
-    .collect()
+    let items = ProblemItems::OF_PLATFORM;
+    let values = notices.iter().map(|notice| items.value(host, &notice.id, &notice.text));
+    [items.discovery(host, &notices), zabbix::value(host, LIST_KEY, &json!(list).to_string())]
+        .into_iter()
+        .chain(values)
+        .collect()
 }

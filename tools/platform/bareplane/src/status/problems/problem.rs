@@ -6,19 +6,11 @@ use records::{Finding, Severity, Status};
 use crate::status::components::KINDS;
 use crate::status::operation::Operation;
 use crate::status::render::{advice_and_command, description, is_critical};
-
-pub(super) fn level(is_urgent: bool) -> &'static str {
-    if is_urgent { "critical" } else { "warning" }
-}
+use crate::status::zabbix::level;
 
 /// Returns an ID in Zabbix.
 pub(super) fn id(area: &str, identity: &str, is_urgent: bool) -> String {
     format!("{:.12}", files::sha256_hex(format!("{area} {identity} {}", level(is_urgent)).as_bytes()))
-}
-
-/// Zabbix would expand what is in braces.
-pub(super) fn plain_title(title: &str) -> String {
-    format!("{:.200}", title.replace('{', "(").replace('}', ")").replace(char::is_control, " "))
 }
 
 pub(super) struct Problem<'a> {

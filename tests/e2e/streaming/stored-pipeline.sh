@@ -1,0 +1,9 @@
+#!/bin/bash
+# A pipeline continues from the topics, the checkpoint and the lake that release 0.3.0 has stored. It runs kafka-topics,
+# db-capture, spark-render, lake-sink, copy-diff and kafka-lag.
+# Weight: 1
+# Needs: root, need_kafka, need_spark, need_pyiceberg
+. "$(dirname "$0")/../lib.sh"
+is_root || skip "it needs a mount namespace"
+PATH=$BAREPLANE_BIN:$PATH expect 0 env -C "$ROOT/tests/fixtures/stored/pipeline" bash "$ROOT/tests/fixtures/stored/pipeline/goes-on"
+proved "each step continues from its stored state"
