@@ -13,7 +13,7 @@ use crate::common;
 /// Values that are wrong for most keys.
 const SLIPS: &str = r#"[60, 1.30, 25, true, "yes", "*", "*.lan", "!x", "a: b", "Web_1", "_7", "v1.2.3", "127.0.0.1/8", "9100", "trim a"]"#;
 /// Problems of a well-formed value that does not fit the rest of the document. Advice cannot foresee them.
-const CONFLICTS: [&str; 8] = [
+const CONFLICTS: [&str; 9] = [
     "no topic",
     "no database",
     "no capture",
@@ -21,6 +21,7 @@ const CONFLICTS: [&str; 8] = [
     "no lake",
     "no entry of addons",
     "no host is called",
+    "no host has the role",
     "versions behind",
 ];
 

@@ -13,11 +13,15 @@ mod processes;
 mod tests;
 
 use std::fs;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use fault::{Fault, FaultKind};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use process::{RunOptions, StopSignal};
 
 pub use manifest::Manifest;
@@ -27,6 +31,9 @@ use crate::NodeRoot;
 use crate::node_root::MANIFESTS_DIR;
 
 const DEFAULT_CERTIFICATES_DIR: &str = "/etc/kubernetes/pki";
+const KUBELET_PODS_DIR: &str = "/var/lib/kubelet/pods";
+const API_GRACE_PERIOD: Duration = Duration::from_secs(10);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -176,14 +183,54 @@ impl<'a> StaticPods<'a> {
     }
 
     /// Stops the pods and waits until they have exited. etcd stops last, so that the API server can finish
-    /// its requests. An API server with open watches takes its full grace period, 30 s by default.
+    /// its requests.
     pub fn stop(&self, pods: &[StaticPod], deadline: Instant) -> Result<()> {
+        let directories: Vec<_> = pods
+            .iter()
+            .filter_map(|pod| Some(self.node.path(KUBELET_PODS_DIR).join(self.process(*pod)?.pod_uid)))
+            .collect();
+        let api_address = self.listening_api_address().filter(|_| pods.contains(&StaticPod::ApiServer));
         let (etcd, others): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| **pod == StaticPod::Etcd);
-        for group in [others, etcd] {
-            group.iter().try_for_each(|pod| self.request_stop(*pod))?;
-            group.iter().try_for_each(|pod| self.wait_until_exited(*pod, deadline))?;
+        others.iter().try_for_each(|pod| self.request_stop(*pod))?;
+        api_address.map_or(Ok(()), |address| self.end_watches(address, deadline))?;
+        others.iter().try_for_each(|pod| self.wait_until_exited(*pod, deadline))?;
+        for pod in etcd {
+            self.request_stop(pod)?;
+            self.wait_until_exited(pod, deadline)?;
+        }
+        // The kubelet delays a new pod by ten seconds if it has not yet cleaned up after the former one.
+        let cleanup_deadline = deadline.min(Instant::now() + CLEANUP_TIMEOUT);
+        while directories.iter().any(|directory| directory.exists()) && Instant::now() < cleanup_deadline {
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
+    }
+
+    /// Returns the address of this machine's API server, if it accepts connections there.
+    fn listening_api_address(self) -> Option<SocketAddr> {
+        // The processes of another root are not this machine's.
+        let is_live = self.node.path("/proc") == Path::new("/proc");
+        let address = self.manifest(StaticPod::ApiServer).ok()??.api_address()?;
+        (is_live && TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok()).then_some(address)
+    }
+
+    /// Kills a terminating API server once it has had time for its last requests. It would go on waiting for watches,
+    /// which never end, until the kubelet kills it after 30 s.
+    fn end_watches(self, address: SocketAddr, deadline: Instant) -> Result<()> {
+        let pod = StaticPod::ApiServer;
+        poll(deadline, || match TcpStream::connect_timeout(&address, PROBE_TIMEOUT) {
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
+            _ => Err(PodError::StillRunning(pod)),
+        })?;
+        match self.wait_until_exited(pod, deadline.min(Instant::now() + API_GRACE_PERIOD)) {
+            Err(PodError::StillRunning(_)) => {
+                if let Some(pid) = self.process(pod).and_then(|process| i32::try_from(process.pid).ok()) {
+                    let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+                }
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     /// Hides the pod's manifest from the kubelet, without waiting.

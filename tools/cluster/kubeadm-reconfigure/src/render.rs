@@ -62,9 +62,14 @@ impl<'a> Renderer<'a> {
         let mut documents = desired.documents().to_vec();
         documents[0]["nodeRegistration"]["name"] = node.name()?.into();
         // A pending upgrade must not arrive this way.
-        let components = view.versions(node.is_live).context("reading the node's versions")?;
-        let api_server = components.iter().find(|installed| installed.component == "kube-apiserver");
-        if let Some(installed) = api_server.or(components.first()) {
+        let versions = |is_live| view.versions(is_live).context("reading the node's versions");
+        let mut installed =
+            versions(false)?.into_iter().find(|installed| installed.component == "kube-apiserver");
+        // Starting the kubelet takes longer than all else here.
+        if installed.is_none() {
+            installed = versions(node.is_live)?.into_iter().next();
+        }
+        if let Some(installed) = installed {
             documents[1]["kubernetesVersion"] = format!("v{}", installed.version).into();
         }
         Ok(Self { node, desired, documents, dry_run: DryRun::new(node, &node.kubeadm)? })

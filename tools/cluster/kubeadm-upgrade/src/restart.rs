@@ -3,23 +3,16 @@
 //! kubeadm replaces one after another, and waits for each to appear in the API, which the kubelet cannot report while
 //! the node's own etcd or API server is down. Its other phases run afterwards.
 
-use std::net::TcpStream;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Context, Error};
 use kubeadm::static_pod::{Manifest, PodError, StaticPod};
-use kubeadm_options::poll;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
 use crate::installation::Installation;
 use crate::kubeadm_run::{MANIFEST_BACKUP, POD_TIMEOUT, TMP_DIR};
 use crate::versions;
 
-/// Time for the API server's last requests. After them it would wait for watches, which never end.
-const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ETCD_MEMBERS: usize = 3;
 
 type Manifests = [(StaticPod, String)];
@@ -60,7 +53,10 @@ pub(crate) fn replace_pods(node: &Installation, manifests: &Manifests, deadline:
         node.write(&format!("{backup}/{}.yaml", pod.name()), manifest.as_bytes(), 0o600)?;
         former.push((*pod, manifest));
     }
-    let result = stop(node, manifests, deadline).and_then(|()| start(node, manifests, deadline));
+    let all: Vec<_> = manifests.iter().map(|(pod, _)| *pod).collect();
+    let result = pods
+        .stop(&all, deadline.min(Instant::now() + POD_TIMEOUT))
+        .and_then(|()| start(node, manifests, deadline));
     // No pod stays stopped, whatever has failed.
     manifests.iter().try_for_each(|(pod, _)| pods.request_start(*pod)).context("starting the static pods")?;
     let Err(PodError::NotReady(failed, _)) = result else {
@@ -75,37 +71,6 @@ pub(crate) fn replace_pods(node: &Installation, manifests: &Manifests, deadline:
         cli::warn(format!("the former manifests do not start either: {error}"));
     }
     result.context(format!("starting the new static pods, so those of {backup} are back"))
-}
-
-fn stop(node: &Installation, manifests: &Manifests, deadline: Instant) -> Result<(), PodError> {
-    let (pods, deadline) = (node.pods(), deadline.min(Instant::now() + POD_TIMEOUT));
-    let all: Vec<_> = manifests.iter().map(|(pod, _)| *pod).collect();
-    all.iter().filter(|pod| **pod != StaticPod::Etcd).try_for_each(|pod| pods.request_stop(*pod))?;
-    if let Some(address) = node.api_server.as_ref().and_then(Manifest::api_address) {
-        let closed = poll(deadline, || match TcpStream::connect_timeout(&address, REQUEST_TIMEOUT) {
-            Ok(_) => Err(Error::unavailable("stopping the API server", "it still listens")),
-            Err(_) => Ok(()),
-        });
-        if closed.is_ok()
-            && let Err(PodError::StillRunning(pod)) =
-                pods.wait_until_exited(StaticPod::ApiServer, Instant::now() + GRACE_PERIOD)
-            && let Some(pid) = pods.process(pod).and_then(|process| i32::try_from(process.pid).ok())
-        {
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        }
-    }
-    let etcd = pods.process(StaticPod::Etcd).filter(|_| all.contains(&StaticPod::Etcd));
-    pods.stop(&all, deadline)?;
-    // The kubelet delays a new pod by ten seconds if it has not yet cleaned up after the former one.
-    if let Some(directory) = etcd.map(|etcd| node.root.path("/var/lib/kubelet/pods").join(etcd.pod_uid)) {
-        let pending = || Error::unavailable("stopping etcd", "its pod still exists");
-        let _ =
-            poll(
-                Instant::now() + CLEANUP_TIMEOUT,
-                || if directory.exists() { Err(pending()) } else { Ok(()) },
-            );
-    }
-    Ok(())
 }
 
 fn start(node: &Installation, manifests: &Manifests, deadline: Instant) -> Result<(), PodError> {

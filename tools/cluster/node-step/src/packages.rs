@@ -125,12 +125,16 @@ fn api_server_version(manifest: &str) -> Option<String> {
 
 /// A new kubelet needs `kubeadm upgrade` and a drain first.
 pub(crate) fn check_version(step: &mut Step, versions: &Versions) -> Result {
+    compare_versions(step, versions, program_version(step, "kubelet"))
+}
+
+fn compare_versions(step: &mut Step, versions: &Versions, kubelet: Option<String>) -> Result {
     let (node, cluster_version) = &versions.resolve(step)?;
     if !exists(KUBELET_CONF) && !exists(API_SERVER_MANIFEST) {
         return Ok(());
     }
     // If the kubelet was removed, kubeadm still has the version that the node joined with.
-    let kubelet = program_version(step, "kubelet").or_else(|| program_version(step, "kubeadm"));
+    let kubelet = kubelet.or_else(|| program_version(step, "kubeadm"));
     let api_server = api_server_version(&read_file(API_SERVER_MANIFEST)).filter(|it| it != cluster_version);
     let mut result = Ok(());
     for (component, current) in [("kubelet", kubelet), ("kube-apiserver", api_server)] {
@@ -157,8 +161,10 @@ pub(crate) fn install_kubernetes(step: &mut Step, versions: &Versions) -> Result
     let (wanted, _) = versions.resolve(step)?;
     let version = parse_version(&wanted)?;
     let _lock = step.lock()?;
-    check_version(step, versions)?;
     let missing = missing_kubernetes(step, &wanted);
+    let kubelet =
+        if missing.contains(&"kubelet") { program_version(step, "kubelet") } else { Some(wanted.clone()) };
+    compare_versions(step, versions, kubelet)?;
     if step.is_apply() && !missing.is_empty() {
         let manager = refreshed_manager(step)?;
         install(
