@@ -136,8 +136,8 @@ need_gitlab_schema() { need_wheel CHECK_JSONSCHEMA check-jsonschema==0.39.0 chec
 
 need_cosign() { need_forge COSIGN cosign=3.0.4 && COSIGN=$COSIGN/bin/cosign; }
 
-# need_go_oracle NAME PACKAGE…: builds the program $ORACLES/NAME, or a directory of that name for several packages. LINK
-# holds linker flags, and TAGS build tags.
+# need_go_oracle NAME PACKAGE…: builds the program $ORACLES/NAME, or a directory of that name for several packages.
+# GO_LDFLAGS holds linker flags, and GO_TAGS build tags.
 need_go_oracle() {
   local key
   key=$(cat "$ROOT/tests/oracles/$1"/* | sha256sum | cut -c1-64)
@@ -155,7 +155,7 @@ build_go_oracle() (
   cd "$ROOT/tests/oracles/$1" || exit 1
   say "building $1, once, into $ORACLES"
   # Fewer garbage collections and no debug info make the compiler faster.
-  GOGC=400 nice "$GO" build -p 2 -trimpath -gcflags all=-dwarf=false -tags "${TAGS:-}" -ldflags "-s -w ${LINK:-}" -o "$ORACLES/$1" "${@:2}" >&2 || {
+  GOGC=400 nice "$GO" build -p 2 -trimpath -gcflags all=-dwarf=false -tags "${GO_TAGS:-}" -ldflags "-s -w ${GO_LDFLAGS:-}" -o "$ORACLES/$1" "${@:2}" >&2 || {
     say "$1 could not be built"
     exit 1
   }
@@ -171,7 +171,7 @@ CONTAINERD2=$ORACLES/containerd
 containerd2_version() { sed -n 's|.*github.com/containerd/containerd/v2 v\([0-9.]*\).*|\1|p' "$ROOT/tests/oracles/containerd/go.mod"; }
 need_containerd2() {
   local package=github.com/containerd/containerd/v2
-  LINK="-X $package/version.Version=v$(containerd2_version)" TAGS=no_btrfs,no_devmapper,no_zfs \
+  GO_LDFLAGS="-X $package/version.Version=v$(containerd2_version)" GO_TAGS=no_btrfs,no_devmapper,no_zfs \
     need_go_oracle containerd $package/cmd/{containerd,containerd-shim-runc-v2,ctr}
 }
 

@@ -37,7 +37,7 @@ build_kubernetes() {
   for package in k8s.io/{component-base,client-go/pkg}/version; do
     flags+=" -X $package.gitVersion=v$1 -X $package.gitMajor=1 -X $package.gitMinor=$(cut -d. -f2 <<<"$1")"
   done
-  LINK=$flags need_go_oracle "kubernetes-$1" k8s.io/kubernetes/cmd/kube{adm,ctl,let,-apiserver,-controller-manager,-scheduler,-proxy} &&
+  GO_LDFLAGS=$flags need_go_oracle "kubernetes-$1" k8s.io/kubernetes/cmd/kube{adm,ctl,let,-apiserver,-controller-manager,-scheduler,-proxy} &&
     need_forge CNI_PLUGINS cni-plugins=1.3.0 && rm -rf "$2" && mkdir -p "$2/lib" &&
     cp -al "$ORACLES/kubernetes-$1" "$2/bin" && cp -al "$CNI_PLUGINS/lib/cni" "$2/lib" && touch "$2/complete"
 }
