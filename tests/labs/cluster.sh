@@ -21,8 +21,8 @@ CLUSTER_COMMANDS=(calico-cidr cert-expiry cluster-download cluster-flow cluster-
   kubeadm-upgrade lb-apply lb-render lb-stats net-plan node-agents node-prep node-replace node-roll node-step repo-setup
   runtime-config ssh-fan vip-status)
 
-cluster() { LAB=$CLUSTER_LAB BAREPLANE_BIN=$BAREPLANE_BIN "$ROOT/tests/labs/cluster-lab" "$@"; }
-hosts() { LAB=$CLUSTER_LAB BAREPLANE_BIN=$BAREPLANE_BIN "$ROOT/tests/labs/hosts-lab" "$@"; }
+cluster() { LAB=$CLUSTER_LAB BAREPLANE_BIN=${BAREPLANE_BIN:-} "$ROOT/tests/labs/cluster-lab" "$@"; }
+hosts() { LAB=$CLUSTER_LAB BAREPLANE_BIN=${BAREPLANE_BIN:-} "$ROOT/tests/labs/hosts-lab" "$@"; }
 flow() { cluster flow "$@"; }
 cluster_settled() { cluster settled; }
 # client COMMAND…: runs a program of this machine on the hosts' network.

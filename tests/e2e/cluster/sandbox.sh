@@ -28,6 +28,6 @@ done
 expect 0 bash -c "$settings && kubectl get nodes -o json | jq -c '.items[].status.nodeInfo' && inventory normalise platform.yaml | jq -c .cluster"
 assert_records '("v" + .[-1].kubernetes) as $wanted | .[:-1] | all(.kubeletVersion == $wanted)'
 
-expect 0 "$ROOT/scripts/sandbox" down
+expect 0 env -u BAREPLANE_BIN "$ROOT/scripts/sandbox" down
 [ -z "$(traces)" ] || fail "it has left: $(traces)"
 proved "down leaves no process, mount, link or rule"
