@@ -21,6 +21,7 @@ has_items_after() {
 
 for version in 6.0 7.0; do
   zabbix_up "$WORK/zabbix" $version || fail "Zabbix $version does not come up"
+  # shellcheck disable=SC2317 # zabbix_template calls it
   (zbx-lld() { cat earlier.yaml; } && zabbix_template "$WORK/zabbix" $version)
   group=$(api hostgroup.get '{"limit": 1}' | jq '.[0].groupid')
   template=$(api template.get '{"filter": {"host": ["Bareplane platform"]}}' | jq '.[0].templateid')
