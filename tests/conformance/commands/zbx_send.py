@@ -1,38 +1,17 @@
-"""Sends to a trapper of its own, which can fail at will and, unlike Zabbix, does not hide repeated values."""
-
 import itertools
 import json
 import shutil
-import socketserver
-import struct
-import threading
 
 from conformance import ScheduledCommand, run
 
-
-class Trapper(socketserver.StreamRequestHandler):
-    def handle(self):
-        _, length, _ = struct.unpack("<5sII", self.rfile.read(13))
-        values = json.loads(self.rfile.read(length))["data"]
-        if self.server.failure == "connection-lost":
-            return
-        accepted = [value for value in values if not value["key"].startswith("unknown") and self.server.failure != "no-items"]
-        reply = {"response": "failed", "info": "the server is starting"}
-        if self.server.failure != "refused":
-            # zbx-send probes for unknown items with entries that have no value.
-            self.server.received += [value["value"] for value in accepted if "value" in value]
-            info = f"processed: {len(accepted)}; failed: {len(values) - len(accepted)}; total: {len(values)}; seconds spent: 0.1"
-            reply = {"response": "success", "info": info}
-        body = json.dumps(reply).encode()
-        self.wfile.write(struct.pack("<5sII", b"ZBXD\1", len(body), 0) + body)
+from ._trapper import start_trapper
 
 
 class _ZbxSend(ScheduledCommand):
     def __init__(self, command, work):
         super().__init__(command, work)
         self.numbers = itertools.count()
-        self.server = socketserver.TCPServer(("127.0.0.1", 0), Trapper)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        self.server = start_trapper()
 
     def close(self):
         self.server.shutdown()
@@ -62,7 +41,7 @@ class Values(_ZbxSend):
         return names
 
     def delivered(self, result):
-        return self.server.received
+        return [value["value"] for value in self.server.received]
 
 
 class ValuesBeforeTheirDiscovery(Values):

@@ -203,10 +203,16 @@ fn recent_checks(directory: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-fn save_open(path: &Path, ids: &BTreeSet<String>) -> Result<()> {
-    let context = || format!("writing {}", path.display());
-    fs::create_dir_all(path.parent().unwrap_or(path)).unavailable(context())?;
-    let text: String = ids.iter().flat_map(|id| [id, "\n"]).collect();
+fn read_open(path: &Path) -> BTreeSet<String> {
+    fs::read_to_string(path).unwrap_or_default().split_whitespace().map(str::to_owned).collect()
+}
+
+/// Changes the saved list of open problems. It keeps those that an overlapping run has added.
+fn update_open(path: &Path, opened: &BTreeSet<String>, ended: &BTreeSet<String>) -> Result<()> {
+    let (context, directory) = (|| format!("writing {}", path.display()), path.parent().unwrap_or(path));
+    fs::create_dir_all(directory).unavailable(context())?;
+    let _lock = files::Lock::acquire_blocking(&directory.join(".lock")).unavailable(context())?;
+    let text: String = (&read_open(path) | opened).difference(ended).flat_map(|id| [id, "\n"]).collect();
     files::replace(path, text.as_bytes(), &files::Attributes::mode(0o644)).map(drop).unavailable(context())
 }
 
@@ -235,8 +241,7 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     checks.insert(name.clone());
 
     let open_file = state.join("problems").join(host).join(name);
-    let earlier: BTreeSet<_> =
-        fs::read_to_string(&open_file).unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+    let earlier = read_open(&open_file);
     let mut notices = result.notices(name, &earlier);
     let summary =
         zabbix::summary(host, name, notices.first().map(|worst| worst.is_urgent), &result.summary());
@@ -252,20 +257,21 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
         open.extend(earlier.iter().cloned());
     }
     // The problems are saved before they are sent, so that a later run ends them.
-    let is_saved = save_open(&open_file, &(&open | &earlier)).is_ok();
+    let is_saved = update_open(&open_file, &open, &BTreeSet::new()).is_ok();
+    let ended = &earlier - &open;
     let triggers = if is_saved && !lacks_rule { Triggers::Silence } else { Triggers::All };
     if triggers == Triggers::All {
         notices.clear();
     }
     let mut values = vec![zabbix::checks(host, checks.iter().map(String::as_str), triggers), summary];
     values.extend(notices.iter().map(|notice| items.value(host, &notice.id, &notice.text)));
-    values.extend(earlier.difference(&open).map(|id| items.value(host, id, "ok")));
+    values.extend(ended.iter().map(|id| items.value(host, id, "ok")));
     let delivery =
         send(if is_known && open.is_empty() { Duration::ZERO } else { DISCOVERY_TIMEOUT }, &values)?;
     delivery.messages.lines().for_each(cli::warn);
     delivery.refused.iter().try_for_each(|value| out.emit(value))?;
     if triggers == Triggers::Silence {
-        save_open(&open_file, &open)?;
+        update_open(&open_file, &open, &ended)?;
     }
     if delivery.is_complete {
         // `status` reads the time of `sent`.
