@@ -16,6 +16,8 @@ SHARED_DIRS = ("scripts", "tests/conformance", "tests/demo", "tests/fixtures", "
 KEY_TABLES = ROOT / "tests/keys"
 # Every test depends on these.
 COMMON = re.compile(r"tests/kit\.sh|tests/e2e/[^/]+\.sh|scripts/lib/.*|Cargo\.lock|rust-toolchain\.toml|\.cargo/.*")
+# Figures are written down after the tests that measure them, and no test reads them.
+FIGURES = "docs/benchmarks/"
 NAMED_PATH = re.compile(r"\b(?:(?:scripts|tests|tools|docs|man|schemas)/[\w./-]*|README\.md)")
 COMMENT = re.compile(r"(?m)^ *#.*")
 
@@ -134,4 +136,4 @@ def is_affected(inputs: Inputs, changed: Collection[str], sources: dict[str, lis
         is_shared = name.startswith(tuple(f"{directory}/" for directory in SHARED_DIRS))
         return is_named or bool(COMMON.fullmatch(name)) or (is_shared and not inputs.words.isdisjoint([path.stem, path.stem.replace("_", "-")]))
 
-    return any(map(affects, changed))
+    return any(affects(name) for name in changed if not name.startswith(FIGURES))

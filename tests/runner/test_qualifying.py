@@ -55,6 +55,7 @@ class Inputs(unittest.TestCase):
             ("images/img-label", "docs/delivery.md", False),
             ("cluster/cert-expiry", "lib/formats/oci/src/lib.rs", False),
             ("cluster/cert-expiry", "tests/e2e/images/img-label.sh", False),
+            ("platform/whole-1-cluster", "docs/benchmarks/cluster.md", False),
         ]:
             with self.subTest(f"{test} {path}"):
                 self.assertEqual(inputs.is_affected(inputs.inputs_of(test), [path], sources), expected)
