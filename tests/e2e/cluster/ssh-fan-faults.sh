@@ -92,9 +92,10 @@ assert_records 'all(.truncated and (.stdout | length | . > 60000 and . < 66000))
 proved "output is truncated at the limit, and the record is marked as truncated"
 
 inventory nodes "$WORK/platform.yaml" >"$WORK/all"
-hosts client script -qec "ssh-fan run --hosts $WORK/all --ssh-config $CFG -- true >$WORK/quiet" /dev/null >"$ERR"
-grep -q '7 of 7 hosts, 0 failed' "$ERR" || fail "no progress on a terminal"
-proved "progress is shown on a terminal"
+hosts exec w1 touch /root/slow
+hosts client env TERM=xterm script -qec "ssh-fan run --hosts $WORK/all --ssh-config $CFG -- sh -c 'test ! -e /root/slow || sleep 8' >$WORK/quiet" /dev/null >"$ERR"
+grep -q '6 of 7 hosts, 0 failed' "$ERR" || fail "no progress on a terminal"
+proved "progress is shown on a terminal while a host is slow"
 
 hosts exec w1 systemctl stop ssh
 hosts exec w2 systemctl stop ssh
