@@ -56,7 +56,8 @@ mkdir "$WORK/backups" "$WORK/opened"
 expect 0 flow cluster-backup --out "$WORK/backups" "$WORK/platform.yaml"
 BACKUP=$(jq -r .path "$OUT")
 [[ $(files_in "$WORK/backups") == 2*-cp1.tar && $(stat -c %a "$BACKUP") == 600 ]] || fail "fetched: $(ls -la "$WORK/backups")"
-[ -z "$(hosts exec cp1 find /var/backups/bareplane -type f)" ] || fail "a copy stayed on the host"
+# At some times of the day, the timer has stored a backup too.
+[ -z "$(hosts exec cp1 find /var/backups/bareplane/outgoing -type f 2>&1)" ] || fail "a copy stayed on the host"
 tar -xf "$BACKUP" -C "$WORK/opened"
 (cd "$WORK/opened" && sha256sum --quiet -c SHA256SUMS) || fail "sha256sum refuses the archive"
 for file in $KEYS /etc/kubernetes/pki/{sa.key,ca.key,etcd/ca.key}; do
