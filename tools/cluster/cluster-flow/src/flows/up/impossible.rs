@@ -56,8 +56,11 @@ pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
         up.applied.changes.push(change);
     }
     for change in refused {
-        let [before, after] =
-            [&change.before, &change.after].map(|value| (!value.is_null()).then(|| value.to_string()));
+        let [before, after] = [&change.before, &change.after].map(|value| match value {
+            Value::Null => None,
+            Value::String(text) => Some(text.clone()),
+            other => Some(other.to_string()),
+        });
         let why = format!("{} cannot change in this way on a running cluster", change.key);
         let finding = run.finding(&run.cluster(), "impossible-change", why, change.way());
         run.findings
