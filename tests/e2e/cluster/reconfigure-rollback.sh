@@ -39,7 +39,7 @@ add_cluster_setting 'image_repository: localhost:5999/k8s'
 expect 1 up
 assert_records 'any(.step == "pull-images" and .error == "image-missing")'
 [ "$(manifests)" = "$before" ] || fail "a manifest names a missing image"
-for image in $("$KUBERNETES/bin/kubeadm" config images list --kubernetes-version "v$KUBERNETES_VERSION"); do
+for image in $("$KUBERNETES/bin/kubeadm" config images list --kubernetes-version "v$KUBERNETES_VERSION") "$BUSYBOX_IMAGE"; do
   for name in cp1 w1; do hosts exec $name ctr -n k8s.io images tag "$image" "localhost:5999/k8s/${image##*/}" >/dev/null; done
 done
 expect 0 up

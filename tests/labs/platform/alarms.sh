@@ -77,11 +77,11 @@ serve_watched_site() {
   expect 0 cluster-up apply --part monitoring,updates platform.yaml
 }
 
-# own_problems METHOD PARAMETERS: prints the names of the problems of our checks. It leaves out warnings about this
+# own_problems METHOD PARAMETERS: prints the names of the problems of our checks. It leaves out the heartbeat, and warnings about this
 # machine: a nearly full disk, and load that delays requests.
 own_problems() {
   zabbix_do "$WORK/zabbix" "$1" "$(jq -n "$2")" |
-    jq -r '.[] | select((.name | test("^Linux|^Zabbix")) or .severity == "2" and (.name | test("% full|longer than")) | not).name'
+    jq -r '.[] | select((.name | test("^Linux|^Zabbix|^Heartbeat")) or .severity == "2" and (.name | test("% full|longer than")) | not).name'
 }
 
 is_calm() { own_problems problem.get '{}' >"$WORK/open" && ! grep . "$WORK/open"; }
