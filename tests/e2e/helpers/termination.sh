@@ -28,6 +28,16 @@ hosts:
   - {name: w1, roles: [worker], ip: 10.77.0.31}
 logins: {backup: {user: key, password: "env:SECRET"}}
 END
+cat >servers.yaml <<END
+version: 1
+cluster: {name: lab, kubernetes: "1.36.3"}
+network: {node_cidrs: [10.77.0.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16, api_endpoint: 10.77.0.21}
+defaults: {ssh: {user: root, port: @PORT@}}
+host_image: {authorized_keys: /dev/null}
+hosts:
+  - {name: cp1, roles: [control-plane], ip: 10.77.0.21, ssh: {host: 127.0.0.1},
+     uuid: 4c4c4544-0042-3510-8052-b4c04f333232, install: {macs: ["52:54:00:00:00:01"], disks: [A]}}
+END
 printf 'Host *\n  HostName 127.0.0.1\n  Port @PORT@\n' >ssh.conf
 sed s/@PORT@/1/ platform.yaml | inventory nodes - >hosts
 cat >pipeline.yaml <<END
@@ -62,6 +72,9 @@ backup-store list platform.yaml
 
 ami-deploy plan --endpoint http://$AT --image ami-0123456789abcdef0 --template web
 base-check $AT/api:1
+host-up plan servers.yaml
+host-image host-install: use only the offline part of a client
+bmc-control: connects only to the standard ports, and catches no signal
 imagebuilder-render plan --endpoint http://$AT image.yaml
 k8s-label plan --image-from $AT/api:1 shop.yaml
 pull-policy plan --policy Always --pin values.yaml
