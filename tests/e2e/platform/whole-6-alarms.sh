@@ -25,4 +25,5 @@ expect 0 cluster-reboot platform.yaml
 sleep 150
 expect 0 own_problems event.get "{time_from: $since, value: 1}"
 [ ! -s "$OUT" ] || fail "the reboot has raised problems"
+! has_mail "$WORK/mail" '^Problem: Zabbix does not' || fail "an outage of Zabbix was reported, although it works"
 proved "a reboot of all hosts calls nobody"

@@ -4,7 +4,7 @@
 //! read the newest one through the API. That covers a proxy, the server, its database, and the processes that send alerts.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use cli::{Context, Error, Result};
@@ -16,6 +16,8 @@ use super::probes::RATES_DIR;
 use super::zabbix;
 
 const MAX_PAUSE: Duration = Duration::from_mins(4);
+/// Longer than two runs, since Zabbix's minute is a little longer than ours; and a run short of `MAX_PAUSE`.
+const REOPEN_PAUSE: Duration = Duration::from_secs(150);
 const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
 const CA_FILE: &str = "/etc/bareplane/agents/notify-zabbix-ca.crt";
 const CONTEXT: &str = "asking Zabbix's API";
@@ -38,15 +40,29 @@ fn notify(platform: &Platform) -> Option<&Notify> {
     platform.monitoring.as_ref()?.notify.as_ref()
 }
 
-/// The problem ends once a day, since Zabbix deletes messages only with their event.
-pub(super) fn value(platform: &Platform) -> Option<Value> {
-    notify(platform)?.heartbeat.as_ref()?;
+/// Returns the file with the ID of the newest message. Its time is that of this host, whatever the server's clock says.
+fn last_message_file() -> PathBuf {
+    Path::new(RATES_DIR).join("heartbeat")
+}
+
+/// Returns the time since this host last saw a new message.
+fn pause() -> Option<Duration> {
+    fs::metadata(last_message_file()).ok()?.modified().ok()?.elapsed().ok()
+}
+
+/// Returns the values that keep the problem open.
+///
+/// They close and reopen it if its messages have stopped: Zabbix starts an action only for a new problem, so one that is
+/// older than its action sends none. They also do so once a day, since Zabbix deletes messages only with their event.
+pub(super) fn values(platform: &Platform) -> Vec<Value> {
+    if notify(platform).is_none_or(|notify| notify.heartbeat.is_none()) {
+        return Vec::new();
+    }
     let is_midnight = UNIX_EPOCH.elapsed().is_ok_and(|time| time.as_secs() % 86_400 < 70);
-    Some(zabbix::value(
-        &platform.zabbix_cluster_host(),
-        "bareplane.heartbeat",
-        if is_midnight { "0" } else { "1" },
-    ))
+    let is_stalled = pause().is_some_and(|pause| pause > REOPEN_PAUSE);
+    let states: &[&str] = if is_midnight || is_stalled { &["0", "1"] } else { &["1"] };
+    let host = platform.zabbix_cluster_host();
+    states.iter().map(|state| zabbix::value(&host, "bareplane.heartbeat", state)).collect()
 }
 
 struct Api<'a> {
@@ -119,7 +135,7 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
     {
         return Some(Outage::Refusal("Zabbix has no connection to its database".to_owned()));
     }
-    let seen = Path::new(RATES_DIR).join("heartbeat");
+    let seen = last_message_file();
     if notify.heartbeat.is_none() {
         _ = fs::remove_file(seen);
         return None;
@@ -128,13 +144,11 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
         api.is_old = ["\"6.0.", "\"6.2."].iter().any(|version| text.contains(version));
         api.newest_message()
     });
-    // The time of the file is that of this host, whatever the server's clock says.
     let id = newest.as_ref().ok().and_then(Value::as_str).unwrap_or_default();
     if fs::read_to_string(&seen).ok().is_none_or(|known| !id.is_empty() && known != id) {
         _ = fs::write(&seen, id);
     }
-    let pause =
-        fs::metadata(seen).ok()?.modified().ok()?.elapsed().ok().filter(|pause| *pause > MAX_PAUSE)?;
+    let pause = pause().filter(|pause| *pause > MAX_PAUSE)?;
     let cause = newest.err().map(|error| format!("; {error}")).unwrap_or_default();
     Some(Outage::NoHeartbeat(format!(
         "no heartbeat has passed through Zabbix for {} minutes{cause}",

@@ -87,7 +87,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         });
         values.extend(hosts.map(|host| zabbix::value(&host.name, EXCUSE_KEY, "not ready")));
         values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, &situation, "cluster-problems"));
-        values.extend(heartbeat::value(platform));
+        values.extend(heartbeat::values(platform));
     }
     values.iter().try_for_each(|value| out.emit(value))?;
     let result = send(&values, &endpoint.server, &platform.psk_identity());
