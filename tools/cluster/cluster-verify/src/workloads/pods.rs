@@ -303,10 +303,15 @@ impl PodIndex {
         let last_end = last_state.terminated.as_ref().filter(|end| end.is_crash() && *restart_count >= 2);
         let times =
             last_end.and_then(|end| self.clock.age(&end.started_at).zip(self.clock.age(&end.finished_at)));
+        // A control plane's components exit whenever they lose their lease or etcd, and each reboot adds to their count. So
+        // one such end says nothing about the earlier ones.
+        let is_static = pod.metadata.controller().is_some_and(|owner| owner.kind == "Node");
+        let may_repeat =
+            *restart_count >= 3 && (!is_static || last_end.is_some_and(|end| end.reason == "OOMKilled"));
         let symptom = match times.map(|(started, ended)| (started.saturating_sub(ended), ended)) {
             _ if is_down => Symptom::Crashing,
             Some((run, ended))
-                if *restart_count >= 3 && RUNS_BETWEEN_KILLS.contains(&run) && ended < run + GRACE / 2 =>
+                if may_repeat && RUNS_BETWEEN_KILLS.contains(&run) && ended < run + GRACE / 2 =>
             {
                 Symptom::Killed
             }

@@ -75,6 +75,18 @@ fn a_container_that_is_killed_again_and_again_is_found_while_it_runs() {
 }
 
 #[test]
+fn a_static_pod_that_lost_its_lease_soon_after_a_reboot_is_in_no_crash_loop() {
+    let found = |reason: &str| {
+        let end = json!({"reason": reason, "startedAt": at("19:27"), "finishedAt": at("19:49")});
+        let mut pod = pod(true, "w1", &json!({"restartCount": 9, "lastState": {"terminated": end}}));
+        pod.1["metadata"] = owned_by("Node", "w1");
+        names(&[pod])
+    };
+    assert_eq!(found("Error"), [""; 0]);
+    assert_eq!(found("OOMKilled"), ["crash-loop shop/pod/p Medium"]);
+}
+
+#[test]
 fn a_dead_node_and_a_registry_are_named_as_causes() {
     let cause = |objects: &[_]| findings(objects).remove(0).reference.unwrap();
     assert_eq!(
