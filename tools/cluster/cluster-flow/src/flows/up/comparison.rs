@@ -21,7 +21,10 @@ impl Comparison {
         if !run.has_logins() || run.seed().is_empty() || up.selection.has_only(&[&Verify]) {
             return Ok(None);
         }
-        let versions = run.query(&run.selected().nodes(), &Remote::node_step("version", Verb::Plan))?;
+        // The plan of the part `upgrade` compares the versions of the nodes that have joined.
+        let is_upgradable = run.is_running() && up.selects(&Upgrade);
+        let nodes = if is_upgradable { run.selected().new_nodes() } else { run.selected().nodes() };
+        let versions = run.query(&nodes, &Remote::node_step("version", Verb::Plan))?;
         run.findings.differences.extend(versions.findings()?);
         compare_joining_versions(run);
         if !run.hosts().joined().is_empty() && !up.selection.has_only(&[&Repositories, &Packages]) {
