@@ -48,6 +48,7 @@ proved "TLS settings are translated for the Java client, and a key is only in th
 
 cat >refused.py <<'END'
 import runpy, sys
+from pyspark.errors import AnalysisException
 job = runpy.run_path("job.py")
 spark = job["start_session"]({})
 def print_endpoint(): print("endpoint", spark._jsparkSession.sessionState().newHadoopConf().get("fs.s3a.endpoint"))
@@ -56,17 +57,25 @@ job["use_endpoint"](spark, "http://127.0.0.1:2")
 print_endpoint()
 options = {"spark.sql.catalog.lake.credential": "id:marker4", "spark.sql.catalog.lake.token": "marker5"}
 print(spark._jsparkSession.sessionState().conf().redactOptions(spark._jvm.PythonUtils.toScalaMap(options)).toString())
+# The job asks the brokers before it starts its query, and there are none. So the query is started apart.
+kafka = job["kafka_options"]("127.0.0.1:1")
+rows = job["stream_results"](spark, lambda topic: spark.readStream.format("kafka").options(**kafka, subscribe=topic).load(), None)
+try:
+    job["as_messages"](rows).writeStream.outputMode("update").format("kafka").options(**kafka, checkpointLocation="refused").start()
+except AnalysisException as error:
+    print(error)
+# The Java client refuses a password for a key that is not encrypted.
 sys.argv[1:] = ["--once", "--checkpoint", "checkpoint"]
 job["main"]()
 END
 spark_submit submit
 AWS_ENDPOINT_URL=http://127.0.0.1:1 expect 1 ./submit --conf spark.log.level=INFO refused.py
 cat "$OUT" "$ERR" >messages
-for text in 'Distinct aggregations are not supported' kafka.ssl.keystore.key lake.credential; do
+for text in 'Distinct aggregations are not supported' kafka.ssl.keystore.key lake.credential 'Invalid PEM keystore'; do
   grep -qF "$text" messages || fail "Spark has not printed: $text"
 done
 expect 1 grep -cF -e "$(sed -n 2p key)" -e marker messages
-proved "Spark prints the plan of a refused query without the key, the passwords and a catalog's login"
+proved "Spark prints the plan of a refused query, and the Java client its settings, without the key, the passwords and a catalog's login"
 
 [ "$(grep -cx 'endpoint http://127.0.0.1:1' messages)" = 2 ] || fail "the endpoints are: $(grep ^endpoint messages)"
 grep -q "uses Spark's fs.s3a.endpoint" messages || fail "an ignored variable is not named"
