@@ -144,7 +144,7 @@ fn the_command_and_the_role_decide_whether_a_failure_ends_the_run() {
     let (running, failed_step) = (Lab::running(), [json!({"record": "step", "step": "join", "ok": false})]);
     for (verb, command, status, records, continues) in [
         ("plan", "cp1: packages", 1, &[][..], true),
-        ("plan", "cp1: version", 3, &[], false),
+        ("plan", "cp1: kubeadm-upgrade plan", 3, &[], false),
         ("apply", "cp1: packages", 1, &[], false),
         ("apply", "w1: packages", 3, &[], true),
         ("apply", "w1: packages", 2, &[], false),
