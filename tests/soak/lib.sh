@@ -95,7 +95,8 @@ has_green_status() {
 
 # check_recovery STATUS_ARG…: call it while the load still runs.
 check_recovery() {
-  check "no problem is open" finally 450 is_calm
+  # The alarm of a fault that has come back lasts for another half hour.
+  check "no problem is open" finally 1050 is_calm
   check "the status is green" finally 240 has_green_status "$@"
   bareplane status --format text --timeout 60s "$@" >"$RESULTS/status" || true
   check "each long fault has sent a message" verdict alarms
