@@ -24,7 +24,7 @@ SUBJECTS = {
     "power": DEAD_HOST,
     "space": "{host}: / uses",
     "elasticsearch": "Elasticsearch at",
-    "zabbix": "Zabbix does not accept",
+    "zabbix": "Zabbix does not process",
     "registry": "image-update",
     "git": "image-update",
     "kafka": "shop/",
