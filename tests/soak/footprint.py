@@ -15,6 +15,8 @@ from collections import Counter
 from pathlib import Path
 
 STATE_DIRS = ["var/lib/bareplane", "var/lib/node-logs", "opt/local-path-provisioner", "tmp"]
+# A command keeps a directory for each of its last changes, with a copy of each file that it replaced.
+UNDO_JOURNAL = re.compile(r"/bareplane/undo/([^/]+)/\d+/")
 MIN_AGE_SECONDS = 30
 
 
@@ -46,8 +48,13 @@ def sample_state(disks: Path) -> Counter[str]:
     for disk in disks.iterdir():
         for path in (path for directory in STATE_DIRS for path in (disk / "up" / directory).rglob("*")):
             with contextlib.suppress(OSError):
-                if path.is_file():
-                    figures.update({f"state: {disk.name}": path.stat().st_blocks // 2, f"state files: {disk.name}": 1})
+                if not path.is_file():
+                    continue
+                figures[f"state: {disk.name}"] += path.stat().st_blocks // 2
+                if journal := UNDO_JOURNAL.search(str(path)):
+                    figures[f"undo journals: {journal[1]} of {disk.name}"] += path.name == "journal.json"
+                else:
+                    figures[f"state files: {disk.name}"] += 1
     return figures
 
 

@@ -52,7 +52,7 @@ class Verdicts(unittest.TestCase):
 
     def test_each_figure_is_limited(self):
         before, after = ([json.dumps({f"{kind}: w1": value for kind in verdict.GROWTH_LIMITS})] for value in (9000, 18000))
-        self.assertEqual(problems("growth", footprint_before=before, footprint_after=after), 4)
+        self.assertEqual(problems("growth", footprint_before=before, footprint_after=after), 5)
 
     def test_an_hour_has_each_kind_and_two_faults_at_once(self):
         for seed in range(50):

@@ -31,7 +31,8 @@ SUBJECTS = {
     "database": "shop/",
 }
 # How far a figure may exceed its start: by a factor, plus an amount. Memory and state are in KiB.
-GROWTH_LIMITS = {"memory": (1.25, 4096), "open files": (1, 8), "state": (1, 512), "state files": (1, 8)}
+# A command may write one undo journal for each of the six changes, and none for a fault.
+GROWTH_LIMITS = {"memory": (1.25, 4096), "open files": (1, 8), "state": (1, 512), "state files": (1, 8), "undo journals": (1, 6)}
 
 
 @dataclass(frozen=True)
