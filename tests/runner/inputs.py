@@ -105,10 +105,17 @@ def cache_keys(tests: Collection[str], commands: Path) -> dict[str, str]:
 
 
 def sources_by_command(commands: Path) -> dict[str, list[Path]]:
-    """Returns the source files of each built command, as Cargo has recorded them beside it."""
+    """Returns the source files of each command that was built from this checkout, as Cargo has recorded them beside it."""
     records = [commands / f"{crate.name}.d" for crate in ROOT.glob("tools/*/*")]
     texts = {record.stem: record.read_text(encoding="utf-8").partition(": ")[2].strip() for record in records if record.exists()}
-    return {name: [Path(word.replace("\\ ", " ")).resolve() for word in re.split(r"(?<!\\) ", text)] for name, text in texts.items()}
+    sources = {name: [Path(word.replace("\\ ", " ")).resolve() for word in re.split(r"(?<!\\) ", text)] for name, text in texts.items()}
+    # Checkouts may share Cargo's directory.
+    return {name: files for name, files in sources.items() if any(file.is_relative_to(ROOT) for file in files)}
+
+
+def unbuilt_commands(sources: dict[str, list[Path]]) -> set[str]:
+    """Returns the commands whose sources are unknown, so that any change may affect them."""
+    return {crate.name for crate in ROOT.glob("tools/*/*")} - sources.keys()
 
 
 def stale_commands(commands: Path) -> set[str]:
@@ -117,7 +124,7 @@ def stale_commands(commands: Path) -> set[str]:
 
     def is_current(program: Path) -> bool:
         built_at, own = program.stat().st_mtime, sources.get(program.name, [])
-        return any(source.is_relative_to(ROOT) for source in own) and all(source.exists() and source.stat().st_mtime <= built_at for source in own)
+        return bool(own) and all(source.exists() and source.stat().st_mtime <= built_at for source in own)
 
     programs = [commands / crate.name for crate in ROOT.glob("tools/*/*")]
     return {program.name for program in programs if program.exists() and not is_current(program)}

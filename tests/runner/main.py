@@ -134,20 +134,25 @@ def affected(tests: Sequence[Test], base: str) -> list[Test]:
         raise header.HeaderError(f"no such commit: {base}")
     names = changed.splitlines() + (git("ls-files", "--others", "--exclude-standard") or "").splitlines()
     if not (sources := inputs.sources_by_command(COMMANDS)):
-        raise header.HeaderError(f"{COMMANDS} has no commands that Cargo has built; run `cargo build`")
-    return [test for test in tests if inputs.is_affected(inputs.inputs_of(test.name), names, sources)]
+        raise header.HeaderError(f"{COMMANDS} has no commands that Cargo has built from this checkout; run `cargo build`")
+    unbuilt, used = inputs.unbuilt_commands(sources), {test.name: inputs.inputs_of(test.name) for test in tests}
+    return [test for test in tests if (names and unbuilt & used[test.name].words) or inputs.is_affected(used[test.name], names, sources)]
 
 
 def standing_results(tests: Sequence[Test]) -> dict[str, ledger.Entry]:
-    """Returns the results that count for HEAD. Without Cargo's record of the commands' sources, none is carried over."""
+    """Returns the results that count for HEAD. A pass is carried over only if the sources of its commands are known."""
     sources, names = inputs.sources_by_command(COMMANDS), {test.name for test in tests}
+    unbuilt = inputs.unbuilt_commands(sources)
+    if needed := sorted({command for name in names for command in unbuilt & inputs.inputs_of(name).words}):
+        print(f"run: no pass is carried over for commands that were not built from this checkout: {' '.join(needed)}", file=sys.stderr)
 
     @functools.cache
     def changed_since(commit: str) -> list[str]:
         return (git("diff", "--name-only", "--no-renames", commit, "HEAD", "--") or "").splitlines()
 
     def is_affected(commit: str, test: str) -> bool:
-        return not sources or inputs.is_affected(inputs.inputs_of(test), changed_since(commit), sources)
+        used = inputs.inputs_of(test)
+        return not sources or bool(unbuilt & used.words) or inputs.is_affected(used, changed_since(commit), sources)
 
     entries = [entry for entry in ledger.read(LEDGER) if entry.test in names]
     return ledger.standing_results((git("rev-list", "HEAD") or "").split(), entries, is_affected)

@@ -181,6 +181,20 @@ class Checkouts(unittest.TestCase):
         self.git("first", "commit", "-am", "tool")
         self.assertEqual(self.run_in("first", "--resume"), (0, ["two"]))
 
+    def test_a_build_from_another_checkout_hides_no_change(self):
+        (self.top / "first/tools/a/other").mkdir()
+        (self.top / "first.bin/other.d").write_text(f"other: {self.top}/first/tools/a/other/main.rs\n")
+        self.build(built_at=time.time() + 60)
+        self.assertEqual(self.run_in("first", "--resume")[0], 0)
+        (self.top / "first/tools/a/tool/main.rs").write_text("changed")
+        self.git("first", "commit", "-am", "tool")
+        (self.top / "first.bin/tool.d").write_text(f"tool: {self.top}/second/tools/a/tool/main.rs\n")
+        self.assertEqual(self.run_in("first", "--verdict")[0], 1)
+        self.assertIn("not built from this checkout: tool\n", self.output)
+        self.assertIn("2 passed, 0 failed, 0 flaky, 1 not run", self.output)
+        self.run_in("first", "--affected", "HEAD~", "--list", "tests")
+        self.assertEqual(self.output.split(), ["a/two"])
+
     def test_a_broken_guide_loses_its_cached_pass_and_selects_its_test(self):
         self.build(built_at=time.time())
         self.assertEqual(self.run_in("first"), (0, ["one", "three", "two"]))
