@@ -19,6 +19,7 @@ MAX_FAILED_REQUESTS = {"cable": 3, "power": 3}
 # A line is in a pipe or a socket for a moment before it is on a disk.
 UNWRITTEN_SECONDS = 2
 DEAD_HOST = "{host} (is not ready|has stopped reporting)"
+PIPELINE = "(shop/|down in the namespace shop)"
 SUBJECTS = {
     "cable": DEAD_HOST,
     "power": DEAD_HOST,
@@ -27,8 +28,8 @@ SUBJECTS = {
     "zabbix": "Zabbix does not process",
     "registry": "image-update",
     "git": "image-update",
-    "kafka": "shop/",
-    "database": "shop/",
+    "kafka": PIPELINE,
+    "database": PIPELINE,
 }
 # How far a figure may exceed its start: by a factor, plus an amount. Memory and state are in KiB.
 # A command may write one undo journal for each of the six changes, and none for a fault.
@@ -132,7 +133,7 @@ class Soak:
         for mail in self.mails:
             if fault.start <= mail.time <= deadline and re.match(f"Problem: .*{subject}", mail.subject):
                 return mail
-        return self.first_problem("check-health" if subject == "shop/" else subject, fault.start, deadline)
+        return self.first_problem("check-health" if subject == PIPELINE else subject, fault.start, deadline)
 
     def alarms(self) -> Iterator[str]:
         for fault in self.faults:
