@@ -47,6 +47,11 @@ pub(crate) fn apply_plan(
             return Ok(false);
         }
     }
+    if node.is_live
+        && [Component::Etcd, Component::ApiServer].iter().any(|it| plan.components.contains_key(it))
+    {
+        restart::end_back_off(node, timeout)?;
+    }
     if plan.has_new_endpoint {
         node.restart_agents();
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Context, Error};
 use kubeadm::Source;
-use kubeadm::static_pod::{StaticPod, StaticPods};
+use kubeadm::static_pod::{PodError, StaticPod, StaticPods};
 use process::{RunOptions, StopSignal};
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// Number of starts after which a component that is not ready counts as crashing.
 const MAX_STARTS: usize = 3;
+/// The kubelet's first delay before it starts a container again, and a little more.
+const SHORT_BACK_OFF: Duration = Duration::from_secs(12);
 const MAX_LOG_BYTES: u64 = 16 << 20;
 const MAX_REASON_CHARS: usize = 400;
 
@@ -111,6 +113,34 @@ pub(crate) fn with_files(
         }
     });
     outcome.ok_or_else(|| Error::unavailable(format!("starting {}", pod.name()), "interrupted"))
+}
+
+/// Brings the controller manager and the scheduler back after an outage of their API server.
+///
+/// A leader exits when it cannot renew its lease, and the kubelet doubles its delay with each exit, up to five minutes.
+/// The rounds of a key rotation would leave a single control plane without both for that long. A restart of the
+/// kubelet resets the delay.
+pub(crate) fn end_back_off(node: &Request, timeout: Duration) -> cli::Result<()> {
+    let pods = StaticPods::new(&node.root);
+    let mut leaders = pods.installed().context("reading the manifests")?;
+    leaders.retain(|pod| matches!(pod, StaticPod::ControllerManager | StaticPod::Scheduler));
+    let wait = || {
+        let deadline = Instant::now() + SHORT_BACK_OFF;
+        leaders.iter().try_for_each(|pod| pods.wait_until_ready(*pod, deadline))
+    };
+    match wait() {
+        Err(PodError::NotReady(..)) if leaders.iter().any(|pod| pods.process(*pod).is_none()) => {}
+        Ok(()) | Err(PodError::NotReady(..)) => return Ok(()),
+        Err(error) => return Err(error).context("waiting for the controller manager and the scheduler"),
+    }
+    cli::verbose("restarting the kubelet, which delays the controller manager or the scheduler");
+    let stop = StopSignal::on_signals().context("catching signals")?;
+    if let Outcome::NotReady(reason) = restart_kubelet(node, &stop, timeout)? {
+        return Err(Error::unavailable("restarting the kubelet", reason));
+    }
+    // It may have been broken before, which is no reason to stop this change.
+    wait().unwrap_or_else(|error| cli::warn(error.to_string()));
+    Ok(())
 }
 
 /// Writes the files, and shows a stopped pod's manifest to the kubelet again.
