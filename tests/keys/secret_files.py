@@ -89,6 +89,8 @@ class Server:
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.received: set[str] = set()
         self.connections: list[threading.Thread] = []
+        # Without it, a client could be served and end before its connection is in the list.
+        self.starting = threading.Lock()
         self.has_served = threading.Event()
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -96,13 +98,15 @@ class Server:
         with suppress(OSError):
             while True:
                 connection = threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True)
-                connection.start()
-                self.connections.append(connection)
+                with self.starting:
+                    connection.start()
+                    self.connections.append(connection)
 
     def finish(self) -> None:
         """Waits until the connections of a client that has ended are served."""
-        while self.connections:
-            self.connections.pop().join()
+        with self.starting:
+            while self.connections:
+                self.connections.pop().join()
 
     def close(self) -> None:
         self.listener.shutdown(socket.SHUT_RDWR)
