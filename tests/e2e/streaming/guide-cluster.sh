@@ -94,7 +94,8 @@ kubectl create namespace airflow && kubectl -n airflow create serviceaccount air
 kubectl config view --raw -o json | jq --arg token "$(kubectl -n airflow create token airflow-worker)" '.users[0].user = {$token}' >worker.conf
 add_orders 720
 as_airflow_worker() { PATH=/usr/bin KUBECONFIG=$WORK/worker.conf "$@"; }
-expect 0 as_airflow_worker "$AIRFLOW/airflow" dags test shop
+# Airflow deletes the pods, so its output is the only log of a failed task.
+as_airflow_worker "$AIRFLOW/airflow" dags test shop || fail "the DAG has failed"
 expect 0 counts_add_up
 expect 0 guide 7
 grep -q '<svg' orders.html || fail "there is no chart"
