@@ -37,6 +37,7 @@ def named_paths(text: str) -> list[Path]:
     paths = [path for part in parts for directory in HELPER_DIRS if (path := ROOT / directory / f"{part}.sh").exists()]
     named = [ROOT / name.rstrip(".") for name in NAMED_PATH.findall(text)]
     paths += [path if path.exists() else path.parent for path in named]
+    paths += [ROOT / "docs" / f"{guide}.md" for guide in re.findall(r"\bguide_step ([\w-]+)", text)]
     # The programs in tests/keys read the tables beside them.
     paths += [KEY_TABLES] * any(path.parent == KEY_TABLES for path in named)
     return [path for path in paths if path.exists() and path not in (ROOT / "tests", ROOT / "tools", E2E)]

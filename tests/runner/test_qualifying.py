@@ -42,10 +42,12 @@ class Planning(unittest.TestCase):
 class Inputs(unittest.TestCase):
     def test_a_change_affects_the_tests_that_use_it(self):
         sources = {"img-label": [ROOT / "lib/formats/oci/src/lib.rs"], "ssh-fan": [ROOT / "lib/clients/ssh/src/lib.rs"]}
+        sources["dag-render"] = [ROOT / "tools/streaming/dag-render/src/main.rs"]
         for test, path, expected in [
             ("delivery/java-guide", "docs/delivery.md", True),
             ("platform/whole-3-status", "docs/whole-platform.md", True),
             ("streaming/guide-machine", "docs/streaming.md", True),
+            ("streaming/guide-cluster", "tools/streaming/dag-render/src/main.rs", True),
             ("platform/keys", "tests/keys/platform.txt", True),
             ("images/img-label", "lib/formats/oci/src/lib.rs", True),
             ("cluster/cluster-up-second-run", "lib/clients/ssh/src/lib.rs", True),
