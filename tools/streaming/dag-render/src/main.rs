@@ -28,7 +28,8 @@
 //! 127 fail the task at once. NiFi and Spark tasks are retried after any failure. A task that runs longer than
 //! `timeout` is stopped.
 //!
-//! A lake or warehouse with several writers, and `check.lag`, also run after a failure. `check.outcome` then fails the run. A lake that has
+//! A lake or warehouse with several writers, and `check.lag`, also run after a failure. So does the check of a lake
+//! that is compared with its database, which follows the comparison. `check.outcome` then fails the run. A lake that has
 //! both the lookups and the results of a query also runs before it, as `lookups.NAME`.
 //!
 //! # One at a time

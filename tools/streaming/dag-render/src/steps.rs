@@ -531,7 +531,15 @@ impl Planner<'_> {
             return steps.push(Step { cadence: Cadence::Daily, ..step });
         }
         let cadence = if self.is_continuous { Cadence::Daily } else { Cadence::Always };
-        steps.push(Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) });
+        let mut check = Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) };
+        // The check reports on the comparison too, whose heartbeat is old after a pause until it has run again.
+        let is_compared =
+            |capture: &&Capture| capture.verify.is_some() && lake.capture.as_ref() == Some(&capture.name);
+        if let Some(capture) = self.pipeline.captures.iter().find(is_compared) {
+            check.upstream.push(capture.verifier_name());
+            check.outlasts_failures = true;
+        }
+        steps.push(check);
         let readers = steps
             .iter()
             .filter(|step| !["check.lag", PAGE_ID].contains(&&*step.id) && step.upstream.contains(name));
@@ -670,6 +678,23 @@ mod tests {
         let expiry = find_step(&steps, "expire.old");
         assert_eq!(expiry.commands, [argv("lake-sink --expire --pipeline /p.yaml --step old", [])]);
         assert_eq!(expiry.upstream, ["wh", "check.old"]);
+    }
+
+    #[test]
+    fn a_compared_copy_is_checked_after_its_comparison_even_if_that_fails() {
+        let document = |verify: &str| {
+            format!(
+                "version: 1\nname: shop\nkafka: {{brokers: [\"k:9092\"]}}\n\
+                 databases: {{shop: {{url: \"postgres://app@db/shop\"}}}}\n\
+                 captures: [{{name: all, from: shop, tables: [\"*\"], mode: cdc{verify}}}]\n\
+                 sinks: [{{kind: lake, name: copy, capture: all, url: \"s3://lake/shop\", format: iceberg}}]\n"
+            )
+        };
+        let steps = steps_of(&document(", verify: {load_percent: 5, every: 1h}"));
+        let check = find_step(&steps, "check.copy");
+        assert_eq!(check.upstream, ["copy", "verify.all"]);
+        assert!(check.outlasts_failures);
+        assert_eq!(find_step(&steps_of(&document("")), "check.copy").upstream, ["copy"]);
     }
 
     #[test]
