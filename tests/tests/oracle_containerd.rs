@@ -247,8 +247,7 @@ fn dump_config_with(program: &std::ffi::OsStr, text: &[u8]) -> Output {
 /// Returns the version of the installed containerd if it is a 1.x, and reports a skip if not.
 fn containerd_1_version() -> Option<String> {
     let output = Command::new("containerd").arg("--version").output().ok();
-    let output =
-        output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    let output = output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned());
     let version =
         output.split_whitespace().nth(2).map(str::to_owned).filter(|version| version.starts_with("1."));
     if version.is_none() {

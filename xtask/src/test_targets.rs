@@ -32,7 +32,7 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
     } else {
         test_target.map(|target| target.source.clone())
     };
-    let modules = test_root.as_deref().map(read_or_empty).unwrap_or_default();
+    let modules = test_root.as_deref().map_or_default(read_or_empty);
     for file in rust_files(&tests_dir).iter().filter(|file| file.parent() == Some(&tests_dir)) {
         let name = file_stem(file);
         if Some(file) != test_root.as_ref() && !modules.lines().any(|line| line == format!("mod {name};")) {

@@ -127,7 +127,7 @@ impl From<&Value> for Package {
 }
 
 fn json_array(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
+    value.as_array().map_or_default(Vec::as_slice)
 }
 
 fn json_string(value: &Value) -> String {

@@ -22,7 +22,7 @@ fn commit(root: &Path) -> Option<String> {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../..");
-    let suffix = commit(&root).map(|commit| format!(" (commit {commit})")).unwrap_or_default();
+    let suffix = commit(&root).map_or_default(|commit| format!(" (commit {commit})"));
     println!("cargo::rustc-env=VERSION_WITH_COMMIT={}{suffix}", env::var("CARGO_PKG_VERSION")?);
     let read = |path: PathBuf| {
         println!("cargo::rerun-if-changed={}", path.display());

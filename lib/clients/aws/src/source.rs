@@ -261,7 +261,7 @@ mod tests {
     fn rejects_profiles_that_cannot_mean_what_they_say() {
         let error = |profile: &str| {
             let config = load(&[], &format!("[default]\n{profile}"), "");
-            ProfileChain::new(&config, Source::Profile).err().map(|error| error.message).unwrap_or_default()
+            ProfileChain::new(&config, Source::Profile).err().map_or_default(|error| error.message)
         };
         assert!(error("role_arn = r\nsource_profile = gone").starts_with("no profile gone"));
         assert!(error("role_arn = r\nmfa_serial = m").contains("uses mfa_serial"));

@@ -35,7 +35,7 @@ fn server_with(
     key: &str,
     version: &'static SupportedProtocolVersion,
 ) -> ServerConfig {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(connection::tls::crypto_provider());
     let key =
         provider.key_provider.load_private_key(PrivateKeyDer::from_pem_file(pki.path(key)).unwrap()).unwrap();
     let chain = vec![CertificateDer::from_pem_file(pki.path(certificate)).unwrap()];

@@ -7,7 +7,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// An error from reading or loading rows.
 #[derive(Debug, thiserror::Error)]
-#[error("{}{message}", code.map(|code| format!("{code}: ")).unwrap_or_default())]
+#[error("{}{message}", code.map_or_default(|code| format!("{code}: ")))]
 pub struct Error {
     /// Whether a retry can help.
     pub kind: FaultKind,

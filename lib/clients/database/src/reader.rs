@@ -72,7 +72,7 @@ impl ReadOptions {
     /// Returns the clause that follows ORDER BY.
     #[cfg(not(minimal_build))]
     pub(crate) fn limit_clause(&self) -> String {
-        self.only_row_after.map(|rows| format!(" LIMIT 1 OFFSET {rows}")).unwrap_or_default()
+        self.only_row_after.map_or_default(|rows| format!(" LIMIT 1 OFFSET {rows}"))
     }
 
     /// Returns the lower bound for a query with `columns` sort columns, or `None` to start at the first row.

@@ -118,7 +118,7 @@ impl Index {
         retry_timeout: Duration,
         gzip: bool,
     ) -> Self {
-        let path = index.map(|index| format!("/{}", percent_encode(index, ""))).unwrap_or_default();
+        let path = index.map_or_default(|index| format!("/{}", percent_encode(index, "")));
         let (url, is_routed) = (format!("{server}{path}/_bulk?{FILTER_PATH}"), index.is_none());
         Self {
             client,

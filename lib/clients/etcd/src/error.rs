@@ -87,7 +87,7 @@ impl Error {
     }
 
     pub(crate) fn from_transport(error: &(dyn StdError + 'static)) -> Self {
-        let message = causes(error).last().map(ToString::to_string).unwrap_or_default();
+        let message = causes(error).last().map_or_default(ToString::to_string);
         if causes(error).any(<dyn StdError>::is::<tonic::codegen::http::uri::InvalidUri>) {
             return Self::Invalid(message);
         }

@@ -269,7 +269,7 @@ impl From<reqwest::Error> for Error {
 
 /// Returns the message of the innermost cause; the outer errors only add context.
 pub(crate) fn root_message(error: &(dyn StdError + 'static)) -> String {
-    causes(error).last().map(ToString::to_string).unwrap_or_default()
+    causes(error).last().map_or_default(ToString::to_string)
 }
 
 /// Returns the error code of a socket error, for records.

@@ -84,8 +84,7 @@ impl Response {
         let retry_after = self.retry_after();
         let proxy = self.answering_proxy().cloned();
         let location = self.header("location").filter(|_| (300..400).contains(&status));
-        let mut body =
-            location.map(|location| format!("it redirects to {location}").into_bytes()).unwrap_or_default();
+        let mut body = location.map_or_default(|location| format!("it redirects to {location}").into_bytes());
         if body.is_empty() {
             // The status is the error, so a failure to read the body is ignored.
             let _ = self.reader().take(MAX_QUOTED_BYTES).read_to_end(&mut body);

@@ -36,7 +36,7 @@ pub(crate) struct Route {
 impl Transport {
     pub(crate) fn new(options: &Options) -> Result<Self> {
         // Libraries that build their own configuration need a default provider. It can only be ring (deny.toml).
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = connection::tls::crypto_provider().install_default();
         let mut tls = client_config_for_name(
             &options.trust,
             options.identity.as_ref(),

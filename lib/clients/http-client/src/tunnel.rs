@@ -22,8 +22,7 @@ pub(crate) fn refusal_status(proxy: &ProxyUrl, server: &Address, deadline: Insta
     let addresses = connection::resolve(proxy.address(), deadline).ok()?;
     let mut socket =
         addresses.iter().find_map(|address| TcpStream::connect_timeout(address, time_left()).ok())?;
-    let login =
-        proxy.authorization().map(|value| format!("Proxy-Authorization: {value}\r\n")).unwrap_or_default();
+    let login = proxy.authorization().map_or_default(|value| format!("Proxy-Authorization: {value}\r\n"));
     socket
         .write_all(format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n{login}\r\n").as_bytes())
         .ok()?;

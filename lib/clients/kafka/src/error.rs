@@ -207,7 +207,7 @@ pub(crate) fn describe_code(code: Code) -> String {
         .or_else(|| parenthesized_text.strip_prefix("Broker: "))
         .unwrap_or(parenthesized_text);
     let mut chars = description.chars();
-    chars.next().map(|first| first.to_lowercase().collect::<String>() + chars.as_str()).unwrap_or_default()
+    chars.next().map_or_default(|first| first.to_lowercase().collect::<String>() + chars.as_str())
 }
 
 impl Fault for Error {

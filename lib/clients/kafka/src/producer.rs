@@ -459,7 +459,7 @@ impl Producer {
         thread::spawn(move || {
             let _ = sender.send(client.send_offsets_to_transaction(&offsets, &group.0, timeout));
         });
-        let open_for = self.txn_started_at.get().map(|started_at| started_at.elapsed()).unwrap_or_default();
+        let open_for = self.txn_started_at.get().map_or_default(|started_at| started_at.elapsed());
         let time_left = transaction_timeout(&self.connection).saturating_sub(open_for + PROBE_TIME);
         let max_wait = time_left.clamp(MIN_COORDINATOR_TIMEOUT, COORDINATOR_TIMEOUT).min(timeout);
         match receiver.recv_timeout(max_wait) {

@@ -166,7 +166,7 @@ impl Config {
 
     /// Returns the server's IP address or host name.
     pub fn host(&self) -> String {
-        split_url(&self.server).map(|(address, _)| address.host).unwrap_or_default()
+        split_url(&self.server).map_or_default(|(address, _)| address.host)
     }
 
     /// Returns a config with the same credentials and CA for another server, such as

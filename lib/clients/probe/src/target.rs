@@ -243,7 +243,6 @@ fn truncated_body() -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustls::crypto::ring;
     use rustls::pki_types::PrivatePkcs8KeyDer;
     use rustls::server::WebPkiClientVerifier;
     use rustls::{RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion};
@@ -259,7 +258,7 @@ mod tests {
         let server_cert = self_signed.cert.der().clone();
         let mut roots = RootCertStore::empty();
         roots.add(server_cert.clone()).unwrap();
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(connection::tls::crypto_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
             .build()
             .unwrap();

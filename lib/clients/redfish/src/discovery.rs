@@ -210,8 +210,7 @@ impl Discovery {
         part.shift_remove("Members");
         part.insert("@odata.id".into(), id.into());
         if !is_root && !part.contains_key("Name") {
-            let index =
-                last_segment(id).parse::<usize>().map(|index| format!(" {index}")).unwrap_or_default();
+            let index = last_segment(id).parse::<usize>().map_or_default(|index| format!(" {index}"));
             part.insert("Name".into(), format!("{field}{index}").into());
         }
         let part = Value::Object(part);

@@ -417,7 +417,7 @@ impl Bucket {
         let query =
             s3_request.query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value, "")));
         let query = query.collect::<Vec<_>>().join("&");
-        let last_byte = s3_request.range_end.map(|end| end.saturating_sub(1).to_string()).unwrap_or_default();
+        let last_byte = s3_request.range_end.map_or_default(|end| end.saturating_sub(1).to_string());
         let range = format!("bytes={}-{last_byte}", s3_request.range_start);
         let extra_headers: &[(&str, &str)] = match s3_request {
             S3Request { if_absent: true, .. } => &[("if-none-match", "*")],

@@ -69,7 +69,7 @@ impl<'a> ColumnTrace<'a> {
             };
             let plain_columns = trace.columns.iter().filter(|column| column.treatment.is_none());
             let meant = plain_columns.map(|column| column.name).find(is_meant);
-            let question = meant.map(|column| format!("did you mean {column}? ")).unwrap_or_default();
+            let question = meant.map_or_default(|column| format!("did you mean {column}? "));
             let problem = Problem::new(
                 format!("`{}` names {name}, which is none of the columns that are read", rule.name()),
                 format!("{question}correct or remove that name"),

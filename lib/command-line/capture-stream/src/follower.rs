@@ -105,11 +105,8 @@ impl Topic {
     fn current_status(&mut self) -> CopyStatus {
         if let Some(table) = &self.table {
             let status = &mut self.status;
-            (status.snapshot, status.rejected) = table
-                .stored
-                .as_ref()
-                .map(|stored| (stored.position.snapshot, stored.rejected))
-                .unwrap_or_default();
+            (status.snapshot, status.rejected) =
+                table.stored.as_ref().map_or_default(|stored| (stored.position.snapshot, stored.rejected));
             status.offset = table.stored.as_ref().map(|stored| stored.offset);
             status.gap = status.gap.filter(|snapshot| *snapshot >= status.snapshot);
             if self.is_at_eof && table.pending_bytes == 0 && !table.is_in_snapshot {

@@ -283,7 +283,7 @@ impl Table<'_, '_> {
             self.copies.append(name, &batch.rows().collect::<Vec<_>>())?
         };
         let Some((_, error)) = rejected.first() else { return Ok(()) };
-        let column = error.field.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+        let column = error.field.as_ref().map_or_default(|name| format!("{name}: "));
         let reason = format!(
             "the table cannot take {} results: {column}{}; change the query, as with coalesce for a key that is null",
             rejected.len(),

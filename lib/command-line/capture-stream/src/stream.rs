@@ -131,7 +131,7 @@ impl<'a> Stream<'a> {
 
     /// Reads the state, which is empty if no step has run yet.
     pub fn read_state(&self) -> cli::Result<State> {
-        Ok(StateReader::open(self)?.map(|reader| reader.state).unwrap_or_default())
+        Ok(StateReader::open(self)?.map_or_default(|reader| reader.state))
     }
 
     /// Creates the state topic if need be, and starts to follow it.

@@ -13,7 +13,7 @@ const RELEASE_DATE: &str = "2026-11-22";
 /// Renders the section 1 man page of a command in `man(7)` macros.
 pub(crate) fn render_page(command: &Command, source: &str) -> String {
     let name = command.get_name();
-    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    let about = command.get_about().map_or_default(ToString::to_string);
     let mut page = format!(
         ".TH {} 1 {RELEASE_DATE} \"bareplane {}\" \"Bareplane\"\n.SH NAME\n{} \\- {}\n.SH SYNOPSIS\n",
         escape_roff(&name.to_uppercase()),
@@ -38,7 +38,7 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     page.push_str(".SH OPTIONS\n");
     write_options(&mut page, command, false);
     for (invocation, subcommand) in &subcommands {
-        let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
+        let about = subcommand.get_about().map_or_default(ToString::to_string);
         let _ = write!(page, ".TP\n\\fB{}\\fR\n{}\n", escape_roff(invocation), render_sentence(&about));
     }
     let all_invocations: Vec<&str> = subcommands.iter().map(|(invocation, _)| invocation.as_str()).collect();
@@ -184,7 +184,7 @@ fn render_option(arg: &Arg) -> String {
         (false, true) => format!("{} {value_placeholder}", names.join(", ")),
         (false, false) => names.join(", "),
     };
-    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    let help = arg.get_long_help().or(arg.get_help()).map_or_default(ToString::to_string);
     let mut entry = format!(".TP\n{option_syntax}\n{}\n", render_sentence(&help));
     let defaults: Vec<_> = arg.get_default_values().iter().map(|v| v.to_string_lossy()).collect();
     if takes_value && !defaults.is_empty() && !arg.is_hide_default_value_set() {

@@ -80,7 +80,7 @@ pub fn warn_missing_fields(fields: &FieldNameChecker) {
 
 /// Logs a finding as a warning, for users who do not see the records.
 pub fn warn_finding(finding: &Finding) {
-    let current_suffix = finding.current.as_ref().map(|current| format!(" ({current})")).unwrap_or_default();
+    let current_suffix = finding.current.as_ref().map_or_default(|current| format!(" ({current})"));
     let message = format!("{}: {}{current_suffix}", finding.check, finding.why);
     log("warning", &message, finding.fix.as_deref());
 }

@@ -19,17 +19,17 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
     let command = invocation.command;
     let name = [&[name.to_owned()], &invocation.subcommands[..]].concat().join(" ");
     let usage = command.clone().bin_name(&name).render_usage().to_string();
-    let mut text = wrap_text("", &command.get_about().map(ToString::to_string).unwrap_or_default(), COLUMNS);
+    let mut text = wrap_text("", &command.get_about().map_or_default(ToString::to_string), COLUMNS);
     for line in usage.lines() {
         text += &wrap_text(&line[..7], &line[7..], COLUMNS);
     }
     text += "\n";
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set() && verb.get_name() != "help");
     let verbs: Vec<&Command> = verbs.collect();
-    let about = |verb: &Command| verb.get_about().map(ToString::to_string).unwrap_or_default();
+    let about = |verb: &Command| verb.get_about().map_or_default(ToString::to_string);
     let described: String = verbs.iter().map(|verb| row(verb.get_name(), &about(verb), "")).collect();
     let examples = header::examples(source);
-    let example = first_example(&examples, &name).map(|call| wrap_command(&call)).unwrap_or_default();
+    let example = first_example(&examples, &name).map_or_default(|call| wrap_command(&call));
     let footer = format!("\n{example}Records as a table: --format text. All options and examples: --help\n");
     let fits = |text: &str, more: &str| [text, more, &footer].concat().lines().count() <= LINES;
     if fits(&text, &described) {
@@ -56,11 +56,7 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
     for arg in args {
         let value = if arg.get_action().takes_values() { man::value_name(arg) } else { String::new() };
         let label = arg.get_long().map_or_else(|| value.clone(), |long| format!("--{long} {value}"));
-        let entry = row(
-            label.trim_end(),
-            &arg.get_help().map(ToString::to_string).unwrap_or_default(),
-            &choices(arg),
-        );
+        let entry = row(label.trim_end(), &arg.get_help().map_or_default(ToString::to_string), &choices(arg));
         if !fits(&text, &entry) {
             break;
         }

@@ -119,7 +119,7 @@ fn list<'a>(verbs: impl Iterator<Item = &'a Command>) -> String {
 pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<String> {
     let find = |name: &str| find_option(command, name);
     let describe = |arg: &Arg| {
-        let help = arg.get_help().map(|help| format!(": {help}")).unwrap_or_default();
+        let help = arg.get_help().map_or_default(|help| format!(": {help}"));
         format!("use --{}{help}", arg.get_long().unwrap_or_default())
     };
     let owners = |parent| list(verbs(parent).filter(|verb| find_option(verb, option).is_some()));

@@ -90,7 +90,7 @@ impl TextFormatter {
     fn render_finding(&self, finding: &Finding) -> String {
         let mut location = finding.target.clone();
         if let Some(file) = &finding.file {
-            let line = finding.line.map(|line| format!(":{line}")).unwrap_or_default();
+            let line = finding.line.map_or_default(|line| format!(":{line}"));
             location =
                 if location == *file { format!("{file}{line}") } else { format!("{location} {file}{line}") };
         }

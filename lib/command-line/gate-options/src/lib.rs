@@ -112,7 +112,7 @@ fn verdict_case(gate: &str, gate_result: &Result) -> TestCase {
         Ok(_) => Outcome::Failed(Cause::new("refused", format!("{gate} failed"), "")),
         Err(error) => {
             let messages: Vec<_> = error.messages().collect();
-            let hint = error.hint_text().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+            let hint = error.hint_text().map_or_default(|hint| format!("\nhint: {hint}"));
             let kind = if error.status() == 2 { "invalid" } else { "unavailable" };
             Outcome::Error(Cause::new(kind, &messages[0], messages.join("\n") + &hint))
         }

@@ -19,7 +19,7 @@ pub type Files = BTreeMap<String, String>;
 pub fn render(site: &Site, host: &Host, install: &Install) -> Result<Files> {
     let (image, network, name) = (site.image_settings()?, &site.platform.network, &host.name);
     let mut files = links(&site.platform, image, host, install);
-    let full_name = network.domain.as_ref().map(|domain| format!("{name}.{domain} ")).unwrap_or_default();
+    let full_name = network.domain.as_ref().map_or_default(|domain| format!("{name}.{domain} "));
     let own = host
         .addresses()
         .fold(String::new(), |lines, address| format!("{lines}{address} {full_name}{name}\n"));

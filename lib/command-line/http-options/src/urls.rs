@@ -32,7 +32,7 @@ pub struct UrlArgs {
 impl UrlArgs {
     /// Returns the first URL. Requests are built for it, and states and journals know the server by it.
     pub fn first(&self) -> String {
-        self.urls.first().map(Url::to_string).unwrap_or_default()
+        self.urls.first().map_or_default(Url::to_string)
     }
 
     /// Returns all URLs, for [`http_client::Options::servers`].

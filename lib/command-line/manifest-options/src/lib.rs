@@ -172,7 +172,7 @@ pub fn report_refused(refused: &[Finding], out: &mut Out) -> Result {
 /// Logs a finding as a warning with its file and line, for users who do not see the records.
 pub fn warn_finding(finding: &Finding) {
     let file = finding.file.as_deref().unwrap_or(&finding.target);
-    let line = finding.line.map(|line| format!(" line {line}")).unwrap_or_default();
+    let line = finding.line.map_or_default(|line| format!(" line {line}"));
     let message = format!("{file}{line}: {}", finding.why);
     match &finding.fix {
         Some(fix) => cli::warn_with_hint(message, fix),

@@ -54,7 +54,7 @@ impl PlatformArgs {
     /// Fails if neither has a broker, or the document is needed and invalid.
     pub fn kafka_brokers(&self, own_brokers: &[String]) -> Result<Vec<String>> {
         let brokers = match own_brokers {
-            [] => self.document()?.map(|platform| platform.endpoints.kafka).unwrap_or_default(),
+            [] => self.document()?.map_or_default(|platform| platform.endpoints.kafka),
             _ => own_brokers.to_vec(),
         };
         if brokers.is_empty() {

@@ -84,10 +84,10 @@ impl FieldFinder {
                 .for_each(|value| *value = Value::Missing);
             return Ok(FoundFields { values, has_placeholder, ..FoundFields::default() });
         };
-        let mut before = change.before.map(|row| self.find_in_row(row)).unwrap_or_default();
+        let mut before = change.before.map_or_default(|row| self.find_in_row(row));
         // An update leaves out long values that it has not changed.
         overlay(&mut values, &before);
-        overlay(&mut values, &change.after.map(|row| self.find_in_row(row)).unwrap_or_default());
+        overlay(&mut values, &change.after.map_or_default(|row| self.find_in_row(row)));
         let mut old_values = Vec::new();
         if change.op == Op::Update && !before.is_empty() {
             // Debezium also writes null for the columns of an old row that it does not know.

@@ -101,7 +101,7 @@ impl Validator<'_> {
     /// Checks that a warehouse sink selects exactly one topic of its lake.
     fn check_warehouse_topic(&self, n: usize, warehouse: &Warehouse) {
         let lake = self.pipeline.sinks.iter().find(|sink| sink.name() == warehouse.from);
-        let topics = lake.map(Sink::topics).unwrap_or_default();
+        let topics = lake.map_or_default(Sink::topics);
         let available_topics = topics.join(", ");
         match &warehouse.topic {
             Some(topic) if !topics.contains(topic) && !topics.is_empty() => {

@@ -153,8 +153,7 @@ impl Pipeline {
         let database = |name: &String| {
             self.databases
                 .get(name)
-                .map(|database| login(&database.url, database.password.as_ref()))
-                .unwrap_or_default()
+                .map_or_default(|database| login(&database.url, database.password.as_ref()))
         };
         match kind {
             StepKind::Source(source) => {

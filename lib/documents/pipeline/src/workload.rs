@@ -221,7 +221,7 @@ impl Pipeline {
             (_, Some(sink)) if has_changes(sink) => {
                 return (1, "a key change or a truncate spans partitions");
             }
-            (_, sink) => sink.map(Sink::topics).unwrap_or_default(),
+            (_, sink) => sink.map_or_default(Sink::topics),
         };
         let partitions = topics.iter().filter_map(|name| self.topics.get(name)).map(|topic| topic.partitions);
         partitions

@@ -33,7 +33,7 @@ classes!(NodeGroup { Rolling: select, kubelet; AtOnce: labels; Downtime: taints;
 
 impl NodeGroup {
     pub(crate) fn unmatched_terms(&self, hosts: &[HostEntry]) -> Vec<UnmatchedTerm> {
-        self.select.parse::<Selector>().map(|selector| selector.unmatched_terms(hosts)).unwrap_or_default()
+        self.select.parse::<Selector>().map_or_default(|selector| selector.unmatched_terms(hosts))
     }
 }
 

@@ -89,7 +89,7 @@ impl Encapsulation {
 
 /// Formats the network with the same address and a different prefix length.
 fn with_prefix(cidr: &Cidr, prefix: u8) -> String {
-    Cidr::enclosing(cidr.address(), prefix).map(|cidr| cidr.to_string()).unwrap_or_default()
+    Cidr::enclosing(cidr.address(), prefix).map_or_default(|cidr| cidr.to_string())
 }
 
 #[cfg(test)]

@@ -261,7 +261,7 @@ impl SourcesFile {
             uris: vec![self.contents[uri.clone()].to_owned()],
             suites: vec![self.contents[suite.clone()].to_owned()],
             components,
-            options: brackets.clone().map(|brackets| self.parse_options(brackets)).unwrap_or_default(),
+            options: brackets.clone().map_or_default(|brackets| self.parse_options(brackets)),
             index,
         };
         Some(ListEntry { source, type_span, brackets, uri, suites: suite.start..suites_end })
@@ -334,10 +334,7 @@ impl SourcesFile {
         let field_text = &self.contents[field.span.clone()];
         let lines = field_text.lines().filter(|line| !line.starts_with('#')).map(str::trim);
         let joined_lines = lines.collect::<Vec<_>>().join("\n");
-        joined_lines
-            .split_once(':')
-            .map(|(_, joined_lines)| joined_lines.trim().to_owned())
-            .unwrap_or_default()
+        joined_lines.split_once(':').map_or_default(|(_, joined_lines)| joined_lines.trim().to_owned())
     }
 
     fn parse_stanza(&self, index: usize, fields: &[Field]) -> Option<Source> {

@@ -95,7 +95,7 @@ fn parse_entry(line: &[u8], number: u32, start: usize) -> Option<Entry> {
     let mut fields =
         truncated_line.split(|byte| matches!(byte, b' ' | b'\t')).filter(|field| !field.is_empty());
     let source = fields.next().filter(|field| !field.starts_with(b"#"))?;
-    let mut next_field = || fields.next().map(unescape).unwrap_or_default();
+    let mut next_field = || fields.next().map_or_default(unescape);
     let (target, fs_type, options) = (next_field(), next_field(), next_field());
     Some(Entry { line: number, source: unescape(source), target, fs_type, options, start })
 }

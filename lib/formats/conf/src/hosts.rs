@@ -252,7 +252,7 @@ mod tests {
             old in proptest::option::of("(10\\.0\\.0\\.[0-9] [a-z]{1,4}\n){0,4}"),
             after in "([a-z#]{0,4}(\r\n|\n)){0,4}[a-z]{0,4}",
         ) {
-            let block = old.map(|old| format!("# BEGIN bareplane lab\n{old}# END bareplane lab\n")).unwrap_or_default();
+            let block = old.map_or_default(|old| format!("# BEGIN bareplane lab\n{old}# END bareplane lab\n"));
             let hosts_text = format!("{before}{block}{after}");
             let mut hosts = Hosts::new(hosts_text.clone());
             hosts.set_block("lab", &["10.0.0.1 cp1".into()]).unwrap();

@@ -127,7 +127,7 @@ impl Ping {
             host: host.to_owned(),
             salt: salt.into(),
             digest: key_digest,
-            user: login.map(|login| login.user.clone()).unwrap_or_default(),
+            user: login.map_or_default(|login| login.user.clone()),
             password_digest: password_digest.unwrap_or_default(),
         }
     }

@@ -76,7 +76,7 @@ impl Account {
         for list in &identity_lists[..2] {
             for (node, mut identity) in parse_identities(tree, *list, &policies_by_pointer, &managed_policies)
             {
-                let group_names = node.get("GroupList").map(Node::items).unwrap_or_default();
+                let group_names = node.get("GroupList").map_or_default(Node::items);
                 for name in group_names.iter().filter_map(Node::as_str) {
                     if let Some((_, group)) = groups.get(name) {
                         identity.join_group(group);
@@ -86,7 +86,7 @@ impl Account {
             }
         }
         // Report groups without members too, because a future member would get their policies.
-        let users = tree.get("UserDetailList").map(Node::items).unwrap_or_default();
+        let users = tree.get("UserDetailList").map_or_default(Node::items);
         let groups_with_members = users.iter().filter_map(|user| user.get("GroupList")).flat_map(Node::items);
         let groups_with_members: BTreeSet<_> = groups_with_members.filter_map(Node::as_str).collect();
         let empty_groups = groups.into_iter().filter(|(name, _)| !groups_with_members.contains(name));
@@ -103,7 +103,7 @@ type PolicyIndex<'a> = BTreeMap<&'a str, usize>;
 
 /// Maps the ARN of each managed policy to the index of its default version.
 fn index_managed_policies<'a>(tree: &'a Node, by_pointer: &PolicyIndex) -> BTreeMap<&'a str, usize> {
-    let policies = tree.get("Policies").map(Node::items).unwrap_or_default();
+    let policies = tree.get("Policies").map_or_default(Node::items);
     let entries = policies.iter().enumerate().filter_map(|(index, policy)| {
         let versions = 0..policy.get("PolicyVersionList").map_or(0, |list| list.items().len());
         let find_version =
@@ -119,7 +119,7 @@ fn parse_identities<'a>(
     by_pointer: &PolicyIndex,
     managed_policies: &BTreeMap<&str, usize>,
 ) -> Vec<(&'a Node, Identity)> {
-    let nodes = tree.get(list).map(Node::items).unwrap_or_default();
+    let nodes = tree.get(list).map_or_default(Node::items);
     let parse_identity = |(index, node): (usize, &'a Node)| {
         let mut identity = Identity {
             name: format!("{label} {}", node.get_str(name_field).unwrap_or_default()),
@@ -139,7 +139,7 @@ fn parse_identities<'a>(
             by_pointer.get(&*format!("/{list}/{index}/{inline_field}/{position}/PolicyDocument"))
         });
         identity.policies.extend(inline_policies);
-        for attachment in node.get("AttachedManagedPolicies").map(Node::items).unwrap_or_default() {
+        for attachment in node.get("AttachedManagedPolicies").map_or_default(Node::items) {
             let arn = attachment.get_str("PolicyArn").unwrap_or_default();
             identity.own_resources.extend(resource_part(arn).filter(|_| !arn.contains(":aws:policy/")));
             match managed_policies.get(arn) {

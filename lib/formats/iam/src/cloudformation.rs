@@ -112,7 +112,7 @@ impl Template<'_> {
     /// Returns the managed policies that a property names. SAM names those of AWS without their ARN.
     fn managed_policies(&self, properties: &Node, property: &str) -> Vec<Attached> {
         let resolve = |node: &Node| {
-            let policies = referenced_id(node).map(|id| self.policies_of(id)).unwrap_or_default();
+            let policies = referenced_id(node).map_or_default(|id| self.policies_of(id));
             let arn = match (referenced_id(node), node.as_str()) {
                 (Some(id), _) => format!("${{{id}}}"),
                 (_, Some(name)) if !name.contains(':') => format!("arn:aws:iam::aws:policy/{name}"),
@@ -131,12 +131,7 @@ impl Template<'_> {
 
 /// Iterates over the values that a property may have.
 fn values<'n>(properties: &'n Node, property: &str) -> impl Iterator<Item = &'n Node> + use<'n> {
-    properties
-        .get(property)
-        .map(|node| possible_items(node, ""))
-        .unwrap_or_default()
-        .into_iter()
-        .map(|(node, _)| node)
+    properties.get(property).map_or_default(|node| possible_items(node, "")).into_iter().map(|(node, _)| node)
 }
 
 fn text(node: &Node) -> String {

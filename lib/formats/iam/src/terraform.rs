@@ -40,7 +40,7 @@ pub(crate) struct Terraform<'n> {
 }
 
 fn items<'n>(node: &'n Node, name: &str) -> &'n [Node] {
-    node.get(name).map(Node::items).unwrap_or_default()
+    node.get(name).map_or_default(Node::items)
 }
 
 impl Resource<'_> {
@@ -120,7 +120,7 @@ impl<'n> Terraform<'n> {
             let address = format!("{prefix}{}", block.get_str("address").unwrap_or_default());
             self.blocks.insert(address, block);
         }
-        for (name, call) in module.get("module_calls").map(Node::fields).unwrap_or_default() {
+        for (name, call) in module.get("module_calls").map_or_default(Node::fields) {
             if let Some(child) = call.get("module") {
                 self.add_configuration(child, &format!("{prefix}module.{name}."));
             }

@@ -101,7 +101,7 @@ fn aborted_failsafe_run(root: Node) -> Option<TestCase> {
     if root.tag_name().name() != "failsafe-summary" {
         return None;
     }
-    let failure = xml::children(root, "failureMessage").next().map(xml::text).unwrap_or_default();
+    let failure = xml::children(root, "failureMessage").next().map_or_default(xml::text);
     let timeout = (root.attribute("timeout") == Some("true")).then_some("the run has timed out");
     let message = failure.trim().lines().next().or(timeout)?;
     let cause = crate::Cause { message: message.to_owned(), ..crate::Cause::default() };
@@ -154,7 +154,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             }
             name if is_outcome_element(name) || DETAIL_ELEMENTS.contains(&name) => {}
             name => {
-                let parent = node.parent().map(|parent| parent.tag_name().name()).unwrap_or_default();
+                let parent = node.parent().map_or_default(|parent| parent.tag_name().name());
                 report.unknown_elements.insert(format!("<{name}> in <{parent}>"));
             }
         }

@@ -14,7 +14,7 @@ pub fn write(suite: &str, cases: &[TestCase]) -> String {
 
 /// Renders a report of several named suites, as [`write()`] does for one.
 pub fn write_suites(name: Option<&str>, suites: &[(impl AsRef<str>, impl AsRef<[TestCase]>)]) -> String {
-    let name = name.map(|name| format!(r#"name="{}" "#, escape(name, true))).unwrap_or_default();
+    let name = name.map_or_default(|name| format!(r#"name="{}" "#, escape(name, true)));
     let totals = counters(&suites.iter().flat_map(|(_, cases)| cases.as_ref()));
     // The schema of Jenkins' xUnit plugin allows `skipped` only in a suite.
     let totals = totals.rsplit_once(' ').map_or("", |(others, _)| others);

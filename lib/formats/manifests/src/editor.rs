@@ -143,7 +143,7 @@ impl EditVerifier {
         if let Some(text) = self.new_scalars.get(&node_span(old)).filter(|_| old.text().is_some()) {
             return new.text() == Some(text);
         }
-        let additions = self.additions.get(&node_span(old)).map(Vec::as_slice).unwrap_or_default();
+        let additions = self.additions.get(&node_span(old)).map_or_default(Vec::as_slice);
         match (&old.value, &new.value) {
             (Value::List(old), Value::List(new)) => {
                 old.len() == new.len() && old.iter().zip(new).all(|(old, new)| self.node_matches(old, new))

@@ -24,7 +24,7 @@ pub struct Object<'n> {
 impl Object<'_> {
     /// Returns the name used in messages, such as `Deployment shop/api`.
     pub fn display_name(&self) -> String {
-        let namespace = self.namespace.map(|name| format!("{name}/")).unwrap_or_default();
+        let namespace = self.namespace.map_or_default(|name| format!("{name}/"));
         format!("{} {namespace}{}", self.kind, self.name.unwrap_or("(without a name)"))
     }
 
@@ -49,7 +49,7 @@ impl Object<'_> {
 
     /// Returns the prefix of the object's field paths: `items[2].` in a list, otherwise empty.
     pub fn path_prefix(&self) -> String {
-        self.list_index.map(|index| format!("items[{index}].")).unwrap_or_default()
+        self.list_index.map_or_default(|index| format!("items[{index}]."))
     }
 }
 

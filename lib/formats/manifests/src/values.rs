@@ -102,7 +102,7 @@ impl<'n> ResolvedDocument<'n> {
 
     /// Returns the items of the list under a key, with aliases resolved.
     pub fn items(&self, map: &'n Node, key: &str) -> impl Iterator<Item = &'n Node> {
-        self.get(map, key).map(Node::items).unwrap_or_default().iter().map(|item| self.resolve_alias(item))
+        self.get(map, key).map_or_default(Node::items).iter().map(|item| self.resolve_alias(item))
     }
 }
 

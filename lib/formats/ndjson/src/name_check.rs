@@ -80,7 +80,7 @@ impl FieldNameChecker {
     /// Fails if the path is invalid.
     pub fn add_field(&mut self, origin: &str, path: &str) -> Result<(), PathError> {
         let segments = path_segments(path)?;
-        let last_segment = segments.last().map(String::as_str).unwrap_or_default();
+        let last_segment = segments.last().map_or_default(String::as_str);
         let key_finder = Finder::new(&format!("\"{last_segment}\"")).into_owned();
         self.fields.push(ExpectedField {
             origin: origin.to_owned(),

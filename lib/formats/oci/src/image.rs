@@ -116,7 +116,7 @@ impl Image {
             digest: self.digest.as_ref().map(Digest::to_string),
             config_digest: manifest.config.digest.to_string(),
             media_type: descriptor.media_type.clone(),
-            platform: Some(config.platform.to_string()).filter(|_| !config.platform.os.is_empty()),
+            platform: (!config.platform.os.is_empty()).then(|| config.platform.to_string()),
             size_bytes: manifest.size().saturating_add(descriptor.size),
             layers: manifest.layers.iter().zip(&config.rootfs.diff_ids).map(layer_record).collect(),
             tags: tags.to_owned(),

@@ -164,7 +164,7 @@ impl LayerOutline {
             le_words(counts).map(|count| usize::try_from(count).ok()).collect::<Option<_>>()?;
         let (entries, unread_bytes) = unread_bytes.split_at_checked(counts[0].checked_mul(8)?)?;
         let (links, targets) = unread_bytes.split_at_checked(counts[1].checked_mul(16)?)?;
-        let links = links.chunks_exact(16).map(|link| {
+        let links = links.as_chunks::<16>().0.iter().map(|link| {
             let hash = le_words(link).next().unwrap_or_default();
             let read_u32 = |offset| link[offset..].first_chunk().copied().map_or(0, u32::from_le_bytes);
             Link {

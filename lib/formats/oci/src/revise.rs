@@ -86,9 +86,7 @@ impl ImageLocation {
 fn repoint_names(index: &mut Value, root_revision: &Revision, name: Option<&str>) -> Result<()> {
     let entries = manifests_mut(index)?;
     let entry_names = |entry: &Value| {
-        serde_json::from_value(entry.clone())
-            .map(|entry: Descriptor| annotated_names(&entry))
-            .unwrap_or_default()
+        serde_json::from_value(entry.clone()).map_or_default(|entry: Descriptor| annotated_names(&entry))
     };
     let stored_names: Vec<_> = entries.iter().flat_map(entry_names).collect();
     let is_selected = name_filter(&stored_names, name);
@@ -215,7 +213,7 @@ fn reachable_documents(archive: &Archive, revisions: &[Revision], roots: &[Descr
             // A missing or oversized document refers to nothing.
             None => archive.read_document(&document.digest.blob_path()).unwrap_or_default(),
         };
-        pending_documents.extend(Index::parse(&bytes).map(|index| index.manifests).unwrap_or_default());
+        pending_documents.extend(Index::parse(&bytes).map_or_default(|index| index.manifests));
         pending_documents.extend(Manifest::parse(&bytes).map(|manifest| manifest.config));
     }
     reachable_digests

@@ -42,7 +42,7 @@ impl SparseMap {
 
 /// Parses old GNU sparse entries: 12 digits of offset and 12 of length each, ended by a NUL byte.
 pub(crate) fn parse_old_gnu_segments(fields: &[u8], segments: &mut Vec<(u64, u64)>) -> Result<()> {
-    for field in fields.chunks_exact(24).take_while(|field| field[0] != 0) {
+    for field in fields.as_chunks::<24>().0.iter().take_while(|field| field[0] != 0) {
         push_segment(segments, (parse_numeric(&field[..12])?, parse_numeric(&field[12..])?))?;
     }
     Ok(())
@@ -100,7 +100,9 @@ impl PaxSparseRecords {
                     numbers.filter(|numbers| numbers.len() % 2 == 0).ok_or_else(invalid_map_error)?;
                 self.segments.clear();
                 numbers
-                    .chunks_exact(2)
+                    .as_chunks::<2>()
+                    .0
+                    .iter()
                     .try_for_each(|pair| push_segment(&mut self.segments, (pair[0], pair[1])))?;
             }
             _ => {}

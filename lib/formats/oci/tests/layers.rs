@@ -568,7 +568,8 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
             bytes[index] = b"\x0019 =\n/\xff"[random(8)];
         }
         // Fix the checksums, or the reader would reject the headers before parsing them.
-        bytes.chunks_exact_mut(512).filter(|header| &header[257..262] == b"ustar").for_each(set_checksum);
+        let blocks = bytes.as_chunks_mut::<512>().0.iter_mut();
+        blocks.filter(|header| &header[257..262] == b"ustar").for_each(|header| set_checksum(header));
         bytes.truncate(bytes.len() - random(2) * random(bytes.len()));
         let store = MemoryStore::default();
         let root = write_image(&store, "1", &[(&bytes, &bytes)]);

@@ -36,7 +36,7 @@ impl Row<'_> {
     }
 
     fn html(&self, name: &str) -> String {
-        self.part.column_index(name).map(|col| to_html(&self.cells[col], true)).unwrap_or_default()
+        self.part.column_index(name).map_or_default(|col| to_html(&self.cells[col], true))
     }
 
     /// Returns the colour, and the word that says the same.

@@ -37,7 +37,7 @@ impl ChartData {
         let group_columns: Vec<_> = other_columns(ColumnKind::Text).collect();
         if value_columns.is_empty() {
             return Err(Error::NoNumberColumn(
-                self.columns.get(x_index).map(|column| column.name.clone()).unwrap_or_default(),
+                self.columns.get(x_index).map_or_default(|column| column.name.clone()),
             ));
         }
         let mut series: Vec<Series> = Vec::new();

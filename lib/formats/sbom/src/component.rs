@@ -41,7 +41,7 @@ pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
     layers.sort_unstable();
     layers.dedup();
     let layers = layers.into_iter().map(|layer| {
-        let command = layer.created_by.as_ref().map(|command| format!(" {command}")).unwrap_or_default();
+        let command = layer.created_by.as_ref().map_or_default(|command| format!(" {command}"));
         Property::new(format!("{LAYER_PROPERTY}:{}", layer.index), format!("{}{command}", layer.diff_id))
     });
     let file_properties = |name, file_properties: &[UnreadableFile]| -> Vec<Property> {

@@ -158,13 +158,13 @@ pub(crate) fn read_xml(text: &str) -> Result<Bom, Error> {
     let mut input_document = InputDocument::default();
     if let Some(metadata) = root_child("metadata") {
         input_document.metadata.component =
-            xml::children(metadata, "component").next().map(Component::from_xml).unwrap_or_default();
+            xml::children(metadata, "component").next().map_or_default(Component::from_xml);
         let tools = xml::children(metadata, "tools").flat_map(|tools| tools.descendants());
         let names =
             tools.filter(|node| node.tag_name().name() == "name").map(|name| Value::String(xml::text(name)));
         input_document.metadata.tools = Value::Array(names.collect());
     }
-    input_document.components = root_child("components").map(components_from_xml).unwrap_or_default();
+    input_document.components = root_child("components").map_or_default(components_from_xml);
     Ok(build_bom(input_document))
 }
 
@@ -243,7 +243,7 @@ fn flatten(components: Vec<Component>, out: &mut Vec<Component>) {
 
 impl Component {
     fn from_xml(node: xml::Node) -> Self {
-        let child_text = |name| xml::children(node, name).next().map(xml::text).unwrap_or_default();
+        let child_text = |name| xml::children(node, name).next().map_or_default(xml::text);
         let properties = xml::children(node, "properties").flat_map(|list| xml::children(list, "property"));
         let evidence_nodes = node.children().filter(|child| child.tag_name().name() == "evidence");
         let evidence_nodes = evidence_nodes.flat_map(|evidence| evidence.descendants());
@@ -300,9 +300,7 @@ impl Component {
             let path_property =
                 self.properties.iter().find(|property| names.contains(&property.name.as_str()));
             locations.push(
-                path_property
-                    .map(|property| property.value.trim_start_matches('/').to_owned())
-                    .unwrap_or_default(),
+                path_property.map_or_default(|property| property.value.trim_start_matches('/').to_owned()),
             );
         }
         locations

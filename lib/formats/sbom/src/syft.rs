@@ -79,14 +79,13 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
     };
     for artifact in &artifacts {
         let first_location = artifact.locations.first();
-        let layer = first_location.map(|location| location.layer_id.clone()).unwrap_or_default();
+        let layer = first_location.map_or_default(|location| location.layer_id.clone());
         let property = |name: &str, value: String| Property { name: name.to_owned(), value };
         let declared_package = DeclaredPackage {
             purl: &artifact.purl,
             name: artifact.name.clone(),
             location: first_location
-                .map(|location| location.path.trim_start_matches('/').to_owned())
-                .unwrap_or_default(),
+                .map_or_default(|location| location.path.trim_start_matches('/').to_owned()),
             source: None,
             properties: &[
                 property("syft:package:type", artifact.kind.clone()),

@@ -306,8 +306,8 @@ fn des_cbc(key: &[u8], salt: [u8; 8], data: &mut Vec<u8>, decrypt: bool) -> Opti
         return None;
     }
     data.resize(data.len().next_multiple_of(8), 0);
-    for bytes in data.chunks_exact_mut(8) {
-        let mut block: Block<des::Des> = Array(bytes.try_into().ok()?);
+    for bytes in data.as_chunks_mut::<8>().0 {
+        let mut block: Block<des::Des> = Array(*bytes);
         let input_block = block;
         if decrypt {
             cipher.decrypt_block(&mut block);

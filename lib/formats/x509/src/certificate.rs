@@ -150,7 +150,7 @@ fn common_name(name: &X509Name) -> Option<String> {
 /// Returns the DNS names and IP addresses in the `subjectAltName` extension.
 fn subject_alt_names(parsed: &X509Certificate) -> (Vec<String>, Vec<IpAddr>) {
     let extension = parsed.subject_alternative_name().ok().flatten();
-    extension.map(|extension| names_and_addresses(&extension.value.general_names)).unwrap_or_default()
+    extension.map_or_default(|extension| names_and_addresses(&extension.value.general_names))
 }
 
 pub(crate) fn names_and_addresses(general_names: &[GeneralName]) -> (Vec<String>, Vec<IpAddr>) {

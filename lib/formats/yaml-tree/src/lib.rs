@@ -10,8 +10,8 @@
 //! - a comment directly after a quote or bracket, a tab after `:`, and `|` or `>` under its key
 //! - `-` as an item of `[ ]`, `\'` in double quotes, and an alias directly before `:`
 //!
-//! JSON's surrogate pairs, such as `"\ud83d\ude80"`, are accepted too. Valid YAML 1.2 is never reinterpreted,
-//! and positions refer to the original text.
+//! JSON's surrogate pairs, such as `"\ud83d\ude80"`, and control characters are accepted too. Valid YAML 1.2 is
+//! never reinterpreted, and positions refer to the original text.
 //!
 //! ```
 //! let tree = yaml_tree::Tree::parse("pod:\n  args: [\n  a\n]\n");
@@ -25,6 +25,7 @@ mod node;
 mod normalized;
 mod scanner;
 mod tree;
+mod unprintable;
 
 pub use aliases::{check_aliases, expand_aliases};
 pub use node::{Node, Style, Value};

@@ -5,7 +5,7 @@ use std::ops::Range;
 use saphyr_parser::{Event, Marker, ScalarStyle, ScanError, Span};
 
 use crate::events::{self, Events};
-use crate::{Error, ErrorKind, MAX_DEPTH, Node, Style, Value};
+use crate::{Error, ErrorKind, MAX_DEPTH, Node, Style, Value, unprintable};
 
 /// The documents of a YAML text, as far as it could be read.
 #[derive(Debug, Default)]
@@ -40,10 +40,18 @@ impl Tree {
                 multibyte_chars.push((index, extra_bytes));
             }
         }
-        let result = events::parse(text, |events| {
+        let masked = unprintable::mask(text);
+        let result = events::parse(masked.as_deref().unwrap_or(text), |events| {
             let line_starts = [0].into_iter().chain(text.match_indices('\n').map(|(n, _)| n + 1)).collect();
             let tree = Self { line_starts, ..Self::default() };
-            let tree = Builder { text, multibyte_chars: &multibyte_chars, events, tree }.build();
+            let tree = Builder {
+                text,
+                multibyte_chars: &multibyte_chars,
+                is_masked: masked.is_some(),
+                events,
+                tree,
+            }
+            .build();
             if tree.error.is_none() { Ok(tree) } else { Err(Box::new(tree)) }
         });
         result.unwrap_or_else(|tree| *tree)
@@ -55,6 +63,8 @@ struct Builder<'a, 't> {
     /// The character index of each multibyte character, with the cumulative number of extra bytes. Needed
     /// because the parser's markers count characters.
     multibyte_chars: &'a [(usize, usize)],
+    /// Whether the parser reads the result of [`unprintable::mask`].
+    is_masked: bool,
     events: Events<'t>,
     tree: Tree,
 }
@@ -85,14 +95,20 @@ impl<'t> Builder<'_, 't> {
                 (empty(), 0, None)
             }
             Event::Scalar(text, style, anchor, tag) => {
-                (self.parse_scalar(text.into_owned(), style, event_range), anchor, tag)
+                let text = if self.is_masked { unprintable::unmask(&text) } else { text.into_owned() };
+                (self.parse_scalar(text, style, event_range), anchor, tag)
             }
             Event::SequenceStart(anchor, tag) => (self.parse_list(event_range, depth), anchor, tag),
             Event::MappingStart(anchor, tag) => (self.parse_mapping(event_range, depth), anchor, tag),
             Event::Alias(anchor) => ((Value::Alias(anchor), event_range), 0, None),
             _ => (empty(), 0, None),
         };
-        let (line, column) = self.line_and_column(span.start);
+        let (mut line, mut column) = self.line_and_column(span.start);
+        if matches!(value, Value::Scalar(_, Style::Block)) && range.start > start {
+            line = line_at(&self.tree.line_starts, range.start);
+            let indentation = range.start - self.tree.line_starts[line as usize - 1];
+            column = u32::try_from(indentation + 1).unwrap_or(u32::MAX);
+        }
         Node { line, column, range, value, tag: tag.map(|tag| Box::new(tag.into_owned())), anchor_id }
     }
 
@@ -150,10 +166,16 @@ impl<'t> Builder<'_, 't> {
         (Value::Map(entries), self.collection_range(opening, last_end, end))
     }
 
-    /// Returns the exact byte range of a scalar. The scanner's span of a quoted scalar may include the
-    /// whitespace and comment after it.
+    /// Returns the exact byte range of a scalar. That of a block starts at its content, if it has any.
     fn scalar_range(&self, mut span: Range<usize>, style: Style) -> Range<usize> {
-        // The span may also include a preceding anchor and tag.
+        if style == Style::Block
+            && let Some((_, lines)) = self.text[span.clone()].split_once('\n')
+            && let content = lines.trim_start_matches([' ', '\r', '\n'])
+            && !content.is_empty()
+        {
+            span.start = span.end - content.len();
+        }
+        // The span may include a preceding anchor and tag.
         while style != Style::Block && self.text[span.clone()].starts_with(['&', '!']) {
             let span_text = &self.text[span.clone()];
             let after_property =
@@ -257,6 +279,24 @@ fn describe(error: &ScanError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_block_starts_at_its_content() {
+        let text = "a: | # note\n\n  b\n  c\nd: 1\n";
+        let tree = Tree::parse(text);
+        let block = tree.documents[0].root.get_path(&["a"]).unwrap();
+        assert_eq!((&text[block.range.clone()], block.line, block.column), ("b\n  c", 3, 3));
+    }
+
+    #[test]
+    fn control_characters_stay_text() {
+        let text = "# \x0c\u{9d}\na: b\x1bc\nd: 'e\u{ffff}'\n";
+        let tree = Tree::parse(text);
+        assert_eq!(tree.error, None);
+        let [a, d] = ["a", "d"].map(|key| tree.documents[0].root.get_path(&[key]).unwrap());
+        assert_eq!((a.text(), &text[d.range.clone()]), (Some("b\x1bc"), "'e\u{ffff}'"));
+        assert_eq!(d.text(), Some("e\u{ffff}"));
+    }
 
     #[test]
     fn a_misplaced_key_gets_a_hint_about_the_indentation() {

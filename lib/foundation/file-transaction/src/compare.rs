@@ -180,7 +180,7 @@ pub fn text_change(file: &str, before: &str, after: &str) -> Change {
 
 /// Builds the change record of a named text that is not a file, such as a setting or a server's object.
 pub fn setting_change(target: &str, name: &str, before: Option<&str>, after: Option<&str>) -> Change {
-    let line = |value: Option<&str>| value.map(|value| format!("{value}\n")).unwrap_or_default();
+    let line = |value: Option<&str>| value.map_or_default(|value| format!("{value}\n"));
     let digest = |value: Option<&str>| value.map(|value| files::sha256_hex(value.as_bytes()));
     Change {
         target: target.to_owned(),

@@ -60,7 +60,7 @@ impl Store {
             return Err(corrupt("the checksum of its head is wrong"));
         }
         let checksums = header.split_off(saturating_usize(header_bytes));
-        let checksums = checksums.chunks_exact(4).map(|sum| u32_at(sum, 0)).collect();
+        let checksums = checksums.as_chunks::<4>().0.iter().map(|sum| u32_at(sum, 0)).collect();
         Ok((Self { file, path: path.to_owned(), body_offset, body_bytes, checksums }, header))
     }
 

@@ -127,7 +127,7 @@ pub fn find_settings<'s>(stream: &'s Stream<'_>, include_ipv6: bool) -> Result<V
 pub(crate) fn describe_object(root: &Node) -> String {
     let text_at_path = |path: &[&str]| root.get_path(path).and_then(Node::text);
     let namespace =
-        text_at_path(&["metadata", "namespace"]).map(|namespace| format!("{namespace}/")).unwrap_or_default();
+        text_at_path(&["metadata", "namespace"]).map_or_default(|namespace| format!("{namespace}/"));
     let (kind, name) = (
         text_at_path(&["kind"]).unwrap_or_default(),
         text_at_path(&["metadata", "name"]).unwrap_or_default(),

@@ -72,7 +72,7 @@ impl Target for Memory {
     const IS_ATOMIC: bool = false;
 
     fn read_state(&mut self) -> Result<State, Crash> {
-        Ok(self.state.as_deref().map(|text| State::from_json(text).unwrap()).unwrap_or_default())
+        Ok(self.state.as_deref().map_or_default(|text| State::from_json(text).unwrap()))
     }
 
     fn fetch(&mut self, keys: &[u64], _: &[u64]) -> Result<HashMap<u64, Stored>, Crash> {

@@ -133,7 +133,7 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
     }) {
         packages.push(locked_package(PackageType::Golang, module, &version, path));
     }
-    let main_suffix = main_package.map(|main_package| format!(" {main_package}")).unwrap_or_default();
+    let main_suffix = main_package.map_or_default(|main_package| format!(" {main_package}"));
     let reason = format!("a Go program{main_suffix} built without modules: it does not list its packages");
     let unread = vec![UnreadableFile { location: path.to_owned(), why: reason }];
     FileScan { packages, unread, ..FileScan::default() }

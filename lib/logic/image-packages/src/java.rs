@@ -219,8 +219,7 @@ impl ArchiveScanner {
             lines
                 .into_iter()
                 .find(|(name, _)| name.trim() == key)
-                .map(|(_, property)| property.trim())
-                .unwrap_or_default()
+                .map_or_default(|(_, property)| property.trim())
         };
         let (group, artifact, version) = (property("groupId"), property("artifactId"), property("version"));
         // Skip incomplete files and templates with unexpanded placeholders.

@@ -82,7 +82,7 @@ impl TrustedKeys {
     /// Returns the ID of the first usable key.
     pub fn first_id(&self) -> String {
         let first = self.0.iter().find_map(|trusted| PublicKey::from_der(&trusted.key.der));
-        first.map(|key| key.id()).unwrap_or_default()
+        first.map_or_default(|key| key.id())
     }
 
     /// Whether any key may sign a repository.

@@ -99,7 +99,7 @@ impl Keyring {
     /// # Errors
     /// Fails unless it encrypts Secrets alone, and with local keys. The message never quotes the text.
     pub fn parse(text: &str) -> Result<Self> {
-        let document = yaml::parse(text).map(|tree| tree.value.to_json()).unwrap_or_default();
+        let document = yaml::parse(text).map_or_default(|tree| tree.value.to_json());
         if document["kind"] != "EncryptionConfiguration" {
             return invalid("not an EncryptionConfiguration");
         }

@@ -207,10 +207,7 @@ impl PartitionWriter {
             is_appending: false,
             batch: None,
             last_row: Vec::new(),
-            identity: lake
-                .committed_offsets(topic, partition)
-                .map(|held| held.identity.clone())
-                .unwrap_or_default(),
+            identity: lake.committed_offsets(topic, partition).map_or_default(|held| held.identity.clone()),
             has_retyped_files: false,
             open_files: BTreeMap::new(),
             finished_files: Vec::new(),
@@ -227,7 +224,7 @@ impl PartitionWriter {
     /// Starts a batch: all following rows are committed together, once, under `name`. Files that a crash left
     /// of the batch are replaced with its current content.
     pub fn begin_batch(&mut self, name: &str) {
-        let files = self.pending_intent.take().map(Intent::into_files).unwrap_or_default();
+        let files = self.pending_intent.take().map_or_default(Intent::into_files);
         self.pending_intent =
             Some(Intent { from: self.uncommitted_offset, to: u64::MAX, files, ..Intent::default() });
         self.batch = Some(name.to_owned());

@@ -38,7 +38,7 @@ impl Round {
     /// Describes a drain that ends with this round.
     pub fn timeout_reason(&self) -> String {
         let names = self.remaining[..self.remaining.len().min(5)].join(", ");
-        let blocker = self.blocker.as_ref().map(|blocker| format!(" ({blocker})")).unwrap_or_default();
+        let blocker = self.blocker.as_ref().map_or_default(|blocker| format!(" ({blocker})"));
         format!("time limit reached with {} pods left: {names}{blocker}", self.remaining.len())
     }
 }

@@ -103,7 +103,7 @@ fn replace_hostname(text: &str, name: &str) -> String {
 /// Checks the machine ID and product UUID. Clones of one image can share them, which a single host cannot
 /// detect, so the findings include the values for comparison across hosts.
 fn check_machine_ids(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    let id = machine.read_text(MACHINE_ID_PATH)?.map(|id| id.trim().to_owned()).unwrap_or_default();
+    let id = machine.read_text(MACHINE_ID_PATH)?.map_or_default(|id| id.trim().to_owned());
     let is_valid_id = id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_valid_id && !machine.is_running() {
         report

@@ -52,14 +52,14 @@ impl Checker<'_> {
             records.push(self.check_image(&location.to_string(), &image, &source)?);
         }
         if records.is_empty() {
-            let suffix = self.platform.map(|platform| format!(" for {platform}")).unwrap_or_default();
+            let suffix = self.platform.map_or_default(|platform| format!(" for {platform}"));
             return Err(oci::Error::Unreadable(format!("it has no image{suffix}")).into());
         }
         Ok(CheckedImage { name, records })
     }
 
     fn check_image(&mut self, name: &str, image: &Image, image_source: &ImageSource) -> Result<Base> {
-        let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
+        let platform = image.config.as_ref().map_or_default(|config| config.platform.clone());
         let declared_base = self.declared_base(image);
         let mut record = Base {
             image: name.to_owned(),

@@ -61,12 +61,7 @@ impl Settings {
                 .map(|(url, suffix)| format!("deb {url} {SUITE}{suffix} main non-free-firmware"))
                 .into(),
             packages: IMAGE_PACKAGES.split(' ').map(str::to_owned).chain(image.packages.clone()).collect(),
-            skipped_rules: site
-                .platform
-                .hardening
-                .clone()
-                .map(|hardening| hardening.skip)
-                .unwrap_or_default(),
+            skipped_rules: site.platform.hardening.clone().map_or_default(|hardening| hardening.skip),
         })
     }
 

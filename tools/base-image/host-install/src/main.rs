@@ -152,10 +152,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
 
     out.emit(&survey.to_record(&host.name))?;
-    let own_tables = earlier
-        .filter(|earlier| earlier.phase == Phase::Writing)
-        .map(|earlier| earlier.table_ids)
-        .unwrap_or_default();
+    let own_tables =
+        earlier.filter(|earlier| earlier.phase == Phase::Writing).map_or_default(|earlier| earlier.table_ids);
     let (disks, mut findings) = guard::check(
         &guard::Request { host, install, settings_sha256, erase: &args.erase, own_tables: &own_tables },
         &survey,

@@ -184,13 +184,12 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         let access: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
         access.iter().try_for_each(|record| out.emit(record))?;
         for finding in findings.iter().filter(|finding| !args.skip.contains(&finding.check)) {
-            let detail = finding.current.as_ref().map(|current| format!(" ({current})")).unwrap_or_default();
+            let detail = finding.current.as_ref().map_or_default(|current| format!(" ({current})"));
             cli::warn(format!("{}: {}{detail}", finding.target, finding.why));
         }
         return conclude(Answer::from(!access.is_empty()), !access.is_empty(), errors);
     }
-    let shared_denies =
-        identities.first().filter(|_| args.one_role).map(Identity::denies).unwrap_or_default();
+    let shared_denies = identities.first().filter(|_| args.one_role).map_or_default(Identity::denies);
     findings.extend(
         sources.iter().flat_map(|source| check_file(source, &shared_denies, trail.as_ref(), &catalogue)),
     );

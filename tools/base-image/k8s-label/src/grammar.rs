@@ -32,7 +32,7 @@ pub(crate) fn value_problem(value: &str) -> Option<String> {
         && let Ok(image) = value.parse::<Reference>()
     {
         let tag = image.tag.filter(|tag| is_name(tag) && !value.contains('@'));
-        let tag = tag.map(|tag| format!("use only its tag, {tag}, or ")).unwrap_or_default();
+        let tag = tag.map_or_default(|tag| format!("use only its tag, {tag}, or "));
         format!("an image's name belongs elsewhere: {tag}an annotation")
     } else if value.contains('+') && is_name(&version_to_label(value)) {
         format!("use {}, like Helm", version_to_label(value))

@@ -65,7 +65,7 @@ fn entries_in_order<'n>(
     values: &ResolvedDocument<'n>,
     map: Option<&'n Node>,
 ) -> impl Iterator<Item = (&'n str, &'n Node)> {
-    map.map(|map| values.entries(map)).unwrap_or_default().into_iter().rev()
+    map.map_or_default(|map| values.entries(map)).into_iter().rev()
 }
 
 /// Reports selector values that are not strings, which the API server rejects as it does in labels.

@@ -226,7 +226,7 @@ fn required_directory_owner(tree: &StagedSystem, path: &str, forbidden: u32) -> 
 /// Encodes the values that pass, for the shell function `correct`.
 fn encode_requirement(requirement: &Requirement) -> String {
     let Requirement { scale, accepted, .. } = requirement;
-    let bound = |bound: Option<i64>| bound.map(|bound| bound.to_string()).unwrap_or_default();
+    let bound = |bound: Option<i64>| bound.map_or_default(|bound| bound.to_string());
     match scale {
         Scale::Umask => "umask".to_owned(),
         Scale::Mode => "mode".to_owned(),

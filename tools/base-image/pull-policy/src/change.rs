@@ -70,8 +70,7 @@ impl EditArgs {
             return Ok(manifest.body().to_owned());
         };
         let protection = manifest.protection();
-        let mut templates =
-            manifest.path().filter(|_| self.pin).map(Templates::for_values_file).unwrap_or_default();
+        let mut templates = manifest.path().filter(|_| self.pin).map_or_default(Templates::for_values_file);
         templates.add(&manifest.name, manifest.body(), None);
         let mut editor = Editor::new(&stream);
         for document in &stream.documents {

@@ -79,7 +79,7 @@ impl Image<'_> {
         match &self.name {
             ImageName::Single(node) => non_empty_text(Some(node)).map(str::to_owned),
             ImageName::Parts { repository, tag, digest } => {
-                let tag = non_empty_text(*tag).map(|tag| format!(":{tag}")).unwrap_or_default();
+                let tag = non_empty_text(*tag).map_or_default(|tag| format!(":{tag}"));
                 let digest = non_empty_text(digest.filter(|digest| digest.is_used).map(|digest| digest.node));
                 let digest = digest.map_or_else(String::new, |digest| {
                     // Some templates write the algorithm themselves.

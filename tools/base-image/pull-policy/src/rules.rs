@@ -128,7 +128,7 @@ impl Rules {
             findings.push(finding);
         }
         for finding in &mut findings {
-            let object = image.object.as_ref().map(|object| format!("{object} ")).unwrap_or_default();
+            let object = image.object.as_ref().map_or_default(|object| format!("{object} "));
             finding.target = format!("{object}{}", image.field_path);
             finding.current = finding.current.take().or_else(|| image.written_name());
             finding.file(file).line(image.line);
@@ -139,7 +139,7 @@ impl Rules {
     /// Compares the effective policy with the required one.
     fn check_policy(&self, image: &Image) -> Finding {
         let EffectivePolicy { policy, reason } = image.effective_policy(None);
-        let name = image.written_name().map(|name| format!("{name}: ")).unwrap_or_default();
+        let name = image.written_name().map_or_default(|name| format!("{name}: "));
         let required_policy = self.policy.map(Policy::as_str);
         let (status, expected_policy) = match (policy.as_deref(), required_policy) {
             (Some(policy), _) if !Policy::is_valid_name(policy) => {

@@ -253,7 +253,7 @@ mod tests {
         ] {
             assert!(parse_with(setting).unwrap_err().contains(message), "{setting}");
         }
-        assert!(parse("version: 1\nname: aws-x\ntargets: {role: web}\n").unwrap_err().len() == 2);
+        assert_eq!(parse("version: 1\nname: aws-x\ntargets: {role: web}\n").unwrap_err().len(), 2);
         let oversized_spec = Spec { script: Some("x".repeat(70_000)), ..parse_with("").unwrap() };
         assert_eq!(oversized_spec.ssm_document().unwrap_err().status(), 2);
     }

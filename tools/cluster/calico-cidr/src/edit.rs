@@ -146,7 +146,7 @@ impl EditArgs {
 impl ValueArgs {
     /// Returns the platform's values, overridden by the command-line options.
     fn desired_settings(&self, platform: Option<&Platform>) -> cli::Result<DesiredSettings> {
-        let mut desired_settings = platform.map(DesiredSettings::from_platform).unwrap_or_default();
+        let mut desired_settings = platform.map_or_default(DesiredSettings::from_platform);
         for family in [Family::V4, Family::V6] {
             let mut cidrs = self.cidr.iter().filter(|cidr| cidr.family() == family);
             if let Some(cidr) = cidrs.next() {

@@ -204,7 +204,7 @@ impl Scan {
                 Err(_) if is_other_pem && !is_explicit => {}
                 Err(error) => {
                     let error = error.in_file(path);
-                    let hint = error.hint().map(|hint| format!("; {hint}")).unwrap_or_default();
+                    let hint = error.hint().map_or_default(|hint| format!("; {hint}"));
                     self.errors.push(format!("{error}{hint}"));
                 }
             }

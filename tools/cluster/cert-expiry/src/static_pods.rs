@@ -40,10 +40,8 @@ pub(crate) fn files_in_use(chains: &[ChainEntry]) -> Vec<FileInUse> {
         for pod in StaticPod::ALL {
             let files = pods.certificate_files(pod).unwrap_or_default();
             let process = if files.is_empty() { None } else { pods.process(pod) };
-            let modified = process
-                .as_ref()
-                .map(|process| pods.modified_since_start(process, &files))
-                .unwrap_or_default();
+            let modified =
+                process.as_ref().map_or_default(|process| pods.modified_since_start(process, &files));
             for file in &files {
                 let location = fs::canonicalize(node.path(file)).ok();
                 let outdated_since =

@@ -114,12 +114,12 @@ impl Run {
     pub(crate) fn check_authorities(&mut self, hosts: &Hosts) -> Outcome {
         let planes = hosts.control_planes();
         let Some(seed) = planes.iter().min_by_key(|host| !host.has_joined()) else { return Ok(()) };
-        let want = seed.ca().map(ca_hashes).unwrap_or_default();
+        let want = seed.ca().map_or_default(ca_hashes);
         let list =
             |hashes: BTreeSet<String>| Some(Vec::from_iter(hashes).join(",")).filter(|text| !text.is_empty());
         let mut findings = Vec::new();
         for host in hosts.named(hosts.joined().names().chain(hosts.balancers().names())).iter() {
-            let current = host.ca().filter(|ca| Some(*ca) != seed.ca()).map(ca_hashes).unwrap_or_default();
+            let current = host.ca().filter(|ca| Some(*ca) != seed.ca()).map_or_default(ca_hashes);
             // While the CA is rotated, some hosts trust two.
             if !current.is_empty() && current.is_disjoint(&want) {
                 let why = format!("this host belongs to another cluster than {}", seed.name());

@@ -265,7 +265,7 @@ fn choose_client(config: &Config, default_client: &Client, probes: &[Probe]) -> 
         Some(0) => return Ok(default_client.clone()),
         Some(index) => {
             let default_server_version = probes[0].server.version.as_ref();
-            let reason = default_server_version.err().map(|error| error.message.clone()).unwrap_or_default();
+            let reason = default_server_version.err().map_or_default(|error| error.message.clone());
             let fallback_probe = &probes[index];
             cli::warn(format!(
                 "asking {}: {reason}; asking {} instead",

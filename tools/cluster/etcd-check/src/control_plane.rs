@@ -107,7 +107,7 @@ impl ControlPlane {
 fn file_name(label: Option<&str>, metadata: &Metadata) -> String {
     let whole_seconds = metadata.created_at.split(['.', 'Z']).next().unwrap_or_default();
     let time = whole_seconds.replace(['-', ':'], "");
-    format!("{}{time}Z-{}.tar", label.map(|label| format!("{label}-")).unwrap_or_default(), metadata.host)
+    format!("{}{time}Z-{}.tar", label.map_or_default(|label| format!("{label}-")), metadata.host)
 }
 
 #[cfg(test)]

@@ -13,8 +13,8 @@ pub(crate) fn member_record(node: &NodeState) -> EtcdMember {
         name: member.and_then(|member| member.name.clone()),
         host: node.host.clone(),
         endpoint: node.endpoint.clone(),
-        peer_urls: member.map(|member| member.peer_urls.clone()).unwrap_or_default(),
-        client_urls: member.map(|member| member.client_urls.clone()).unwrap_or_default(),
+        peer_urls: member.map_or_default(|member| member.peer_urls.clone()),
+        client_urls: member.map_or_default(|member| member.client_urls.clone()),
         started: member.map(Member::has_started),
         learner: member.map(|member| member.is_learner),
         ..EtcdMember::default()

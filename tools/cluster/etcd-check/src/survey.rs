@@ -177,7 +177,7 @@ fn match_to_members(mut unmatched: Vec<NodeState>, members: Option<&Members>) ->
         };
         let position =
             unmatched.iter().position(has_member_id).or_else(|| unmatched.iter().position(has_member_url));
-        let node = position.map(|index| unmatched.remove(index)).unwrap_or_default();
+        let node = position.map_or_default(|index| unmatched.remove(index));
         // Two endpoints may lead to one member.
         unmatched.retain(|other| !has_member_id(other) && !has_member_url(other));
         nodes.push(NodeState { member: Some(member.clone()), ..node });

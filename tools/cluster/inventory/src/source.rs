@@ -11,7 +11,7 @@ pub(crate) fn find_document() -> cli::Result<Input> {
     if let Some(path) = platform_options::path_from_environment() {
         return Ok(Input::File(path));
     }
-    let script_path = env::args_os().next().map(PathBuf::from).unwrap_or_default();
+    let script_path = env::args_os().next().map_or_default(PathBuf::from);
     // Look next to the symbolic link, not next to its target.
     let sibling_path = script_path.parent().unwrap_or(Path::new("")).join("platform.yaml");
     if script_path.components().count() > 1 && sibling_path.exists() {

@@ -263,7 +263,7 @@ impl JoinContext {
             ));
         }
         args.extend(self.extra_args.iter().cloned());
-        let secrets = self.credentials.as_ref().map(Credentials::secrets).unwrap_or_default();
+        let secrets = self.credentials.as_ref().map_or_default(Credentials::secrets);
         Invocation { program: self.kubeadm_program.clone(), args, config, secrets, timeout }
     }
 }

@@ -47,7 +47,7 @@ impl NodePlan {
     pub(crate) fn make(node: &Request) -> cli::Result<Self> {
         let journal = Journal::load(&node.root, Scope::Node)?;
         let unfinished_change = journal.as_ref().map(|_| Journal::change_record(node, Scope::Node));
-        let view = node.root.with_files(journal.map(|journal| journal.files).unwrap_or_default());
+        let view = node.root.with_files(journal.map_or_default(|journal| journal.files));
         let mut refusals = node.checker();
         let has_joined = node.check_stage(&view, &mut refusals)?;
         let keys = if has_joined { ManagedKeys::plan(node, &view, &mut refusals)? } else { None };
@@ -172,9 +172,8 @@ pub(crate) fn refuse_loss(checker: &mut NodeChecker, source: Source, difference:
 
 /// Formats the change of a setting as lines of a diff.
 pub(crate) fn diff_lines(name: &str, before: Option<&str>, after: Option<&str>) -> String {
-    let line = |sign: char, value: Option<&str>| {
-        value.map(|value| format!("{sign}{name}: {value}\n")).unwrap_or_default()
-    };
+    let line =
+        |sign: char, value: Option<&str>| value.map_or_default(|value| format!("{sign}{name}: {value}\n"));
     line('-', before) + &line('+', after)
 }
 

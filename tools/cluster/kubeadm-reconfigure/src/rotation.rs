@@ -46,7 +46,7 @@ impl ExportArgs {
         let active = root.active_encryption().context("reading the encryption keys")?;
         let keyring = active.map(|active| active.keyring).transpose();
         let keyring = keyring.map_err(|reason| Error::invalid("reading the encryption keys", reason))?;
-        write_private(&self.out, &keyring.as_ref().map(Keyring::to_yaml).unwrap_or_default())?;
+        write_private(&self.out, &keyring.as_ref().map_or_default(Keyring::to_yaml))?;
         Ok(Answer::Yes)
     }
 }

@@ -135,7 +135,7 @@ pub(crate) fn check_serving_certificate(node: &Node) -> cli::Result<()> {
 
 fn read_config(node: &Node) -> cli::Result<serde_json::Value> {
     let config = yaml::parse(&String::from_utf8_lossy(&node.read(CONFIG)?.unwrap_or_default()));
-    Ok(config.map(|config| config.value.to_json()).unwrap_or_default())
+    Ok(config.map_or_default(|config| config.value.to_json()))
 }
 
 /// Returns whether the kubelet serves a certificate of its own making that is due.

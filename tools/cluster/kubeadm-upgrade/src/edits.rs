@@ -62,7 +62,7 @@ impl Comparison<'_> {
         let mut rewrite = Rewrite {
             cluster: self.cluster,
             kubelet: self.kubelet,
-            patches: patches.map(|directory| node.list(&directory)).unwrap_or_default(),
+            patches: patches.map_or_default(|directory| node.list(&directory)),
             proxy_variables: render::proxy_variables(node, self.cluster),
             rendered: BTreeMap::new(),
             is_same_version: kubeadm.as_ref().map(series) == api_server.map(|(_, version)| series(version)),

@@ -169,9 +169,7 @@ impl Installation {
 
     /// Reads a file of the node; empty if it cannot be read.
     pub(crate) fn text(&self, path: &str) -> String {
-        fs::read(self.root.path(path))
-            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
-            .unwrap_or_default()
+        fs::read(self.root.path(path)).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
     /// Returns the names in a directory of the node; none if it cannot be read.

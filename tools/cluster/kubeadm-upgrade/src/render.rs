@@ -46,10 +46,8 @@ impl<'a> Renderer<'a> {
         let variables = proxy_variables(self.node, &self.documents[1]);
         self.dry_run.render(&["control-plane", "all"], &self.documents, &variables)?;
         let api_server = yaml::parse(&self.dry_run.read("kube-apiserver.yaml")?).ok();
-        let api_server = Manifest::new(
-            StaticPod::ApiServer,
-            api_server.map(|pod| pod.value.to_json()).unwrap_or_default(),
-        );
+        let api_server =
+            Manifest::new(StaticPod::ApiServer, api_server.map_or_default(|pod| pod.value.to_json()));
         if api_server.image().and_then(versions::from_image).as_ref() != Some(&self.node.target.kubernetes) {
             return Err(Error::invalid("rendering the manifests", "they do not have the new version"));
         }

@@ -129,7 +129,7 @@ fn needs_drain(package: &PendingPackage) -> bool {
 
 fn change(package: &PendingPackage, host: &str) -> Change {
     let PendingPackage { name, old_version, new_version, .. } = package;
-    let removed_line = old_version.as_ref().map(|version| format!("-{name} {version}\n")).unwrap_or_default();
+    let removed_line = old_version.as_ref().map_or_default(|version| format!("-{name} {version}\n"));
     Change {
         target: host.to_owned(),
         path: None,

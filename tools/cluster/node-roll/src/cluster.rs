@@ -103,7 +103,7 @@ impl<'a> Cluster<'a> {
 
     pub(crate) fn balancer<T: DeserializeOwned>(&self, host: &str, request: BalancerRequest) -> Result<T> {
         let settings = self.platform.load_balancing.as_ref();
-        let socket = settings.map(|settings| settings.stats_socket.clone()).unwrap_or_default();
+        let socket = settings.map_or_default(|settings| settings.stats_socket.clone());
         self.call(host, &Request::Balancer { socket, vips: self.platform.all_vips().collect(), request })
     }
 

@@ -413,12 +413,7 @@ fn execute(
 fn holder_name() -> String {
     let user = nix::unistd::User::from_uid(nix::unistd::getuid()).ok().flatten();
     let host = nix::unistd::gethostname().unwrap_or_default();
-    format!(
-        "{}@{}, pid {}",
-        user.map(|user| user.name).unwrap_or_default(),
-        host.display(),
-        std::process::id()
-    )
+    format!("{}@{}, pid {}", user.map_or_default(|user| user.name), host.display(), std::process::id())
 }
 
 impl RollArgs {

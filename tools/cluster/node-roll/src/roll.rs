@@ -156,8 +156,8 @@ impl<'a> Roll<'a> {
             state,
             started_at: journal.map(|journal| journal.started_at.clone()),
             holder: reading.holder.clone(),
-            done: journal.map(|journal| journal.done.clone()).unwrap_or_default(),
-            out_of_service: journal.map(Journal::out_of_service).unwrap_or_default(),
+            done: journal.map_or_default(|journal| journal.done.clone()),
+            out_of_service: journal.map_or_default(Journal::out_of_service),
             error: journal
                 .filter(|_| state == RollState::Unfinished)
                 .and_then(|journal| journal.error.clone()),

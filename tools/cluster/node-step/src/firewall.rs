@@ -56,7 +56,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
         firewall.untracked_ports.clear();
         warn_of_small_table(step)?;
     }
-    let (before, after) = (read_file(RULES), firewall.as_ref().map(HostFirewall::script).unwrap_or_default());
+    let (before, after) = (read_file(RULES), firewall.as_ref().map_or_default(HostFirewall::script));
     let listing = step.read(&LIST).ok();
     if step.is_apply() {
         // A rollback does not reload rules that an administrator has unloaded, perhaps after a lockout.

@@ -205,7 +205,7 @@ pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
     }
     let before = containerd_version(step);
     let action = if before.is_some() { Action::Update } else { Action::Create };
-    let removed = before.as_ref().map(|version| format!("-containerd {version}\n")).unwrap_or_default();
+    let removed = before.as_ref().map_or_default(|version| format!("-containerd {version}\n"));
     let diff = |version: &str| Some(format!("{removed}{}\n", format!("+containerd {version}").trim_end()));
     if !step.is_apply() {
         return step.report_change(PATH, action, diff(args.wanted().unwrap_or_default()));

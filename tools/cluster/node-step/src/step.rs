@@ -81,8 +81,7 @@ impl<'a> Step<'a> {
         // Unlike the executable's path, the name of the call is not resolved to the target of a link.
         let called_as = PathBuf::from(env::args_os().next().unwrap_or_default());
         let called_as = if called_as.is_absolute() { Ok(called_as) } else { env::current_exe() };
-        let commands =
-            called_as.context("finding this command")?.parent().map(Path::to_owned).unwrap_or_default();
+        let commands = called_as.context("finding this command")?.parent().map_or_default(Path::to_owned);
         if !search_path.0.contains(&commands) {
             search_path.0.insert(0, commands.clone());
         }

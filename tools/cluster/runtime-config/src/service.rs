@@ -20,8 +20,7 @@ pub(crate) fn restart_reason(files: &[String], desired: &DesiredConfig) -> Optio
         _ => {}
     }
     // Not every package restarts the service when it is upgraded.
-    let process =
-        read_unit_property("MainPID").map(|pid| format!("/proc/{}", pid.trim())).unwrap_or_default();
+    let process = read_unit_property("MainPID").map_or_default(|pid| format!("/proc/{}", pid.trim()));
     let program = std::fs::read_link(format!("{process}/exe")).ok();
     if program.as_ref().is_some_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
         return Some("containerd still runs the program of its previous package");
@@ -63,7 +62,7 @@ fn started_before(changed_at: SystemTime, query_start_time: impl FnOnce() -> Opt
     let Some(start_time) = query_start_time() else { return false };
     // Read both clocks together, after the query: on a busy machine the query can take longer than the time
     // between the change and the restart.
-    let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap_or_default();
+    let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map_or_default(Duration::from);
     let change_age = SystemTime::now().duration_since(changed_at);
     uptime(&start_time, now)
         .is_some_and(|running_for| change_age.is_ok_and(|change_age| running_for > change_age))

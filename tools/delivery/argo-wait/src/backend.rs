@@ -68,7 +68,7 @@ impl AppName {
 
 /// Returns the `appNamespace` query parameter, or an empty string for the default namespace.
 fn namespace_param(namespace: Option<&str>) -> String {
-    namespace.map(|name| format!("appNamespace={}", percent_encode(name, ""))).unwrap_or_default()
+    namespace.map_or_default(|name| format!("appNamespace={}", percent_encode(name, "")))
 }
 
 fn collection_path(namespace: Option<&str>) -> String {

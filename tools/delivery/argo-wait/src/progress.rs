@@ -170,8 +170,7 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     } else if conditions.operation && app.is_syncing() {
         let last_operation =
             status.operation_state.as_ref().filter(|last_operation| !last_operation.message.is_empty());
-        let detail =
-            last_operation.map(|last_operation| format!(": {}", last_operation.message)).unwrap_or_default();
+        let detail = last_operation.map_or_default(|last_operation| format!(": {}", last_operation.message));
         Progress::Pending(format!("its sync is not finished{detail}"))
     } else if needs_sync && !is_synced {
         Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))

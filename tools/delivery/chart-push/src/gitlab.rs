@@ -48,7 +48,7 @@ pub(crate) fn query(filter: Filter) -> String {
         State::Rejected => ("closed", "&order_by=updated_at&per_page=100"),
     };
     let branch = |key: &str, name: Option<&str>| {
-        name.map(|name| format!("&{key}={}", percent_encode(name, ""))).unwrap_or_default()
+        name.map_or_default(|name| format!("&{key}={}", percent_encode(name, "")))
     };
     format!(
         "state={state}{}{}{order}",

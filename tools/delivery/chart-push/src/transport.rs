@@ -79,11 +79,7 @@ impl GitTransport {
             (_, None) => return Ok(transport),
         };
         transport.variables.extend(PROXY_VARIABLES.map(|name| (name, None)));
-        let url = proxy.map(ProxyUrl::url_with_credentials).unwrap_or_default().replacen(
-            "socks5://",
-            "socks5h://",
-            1,
-        );
+        let url = proxy.map_or_default(ProxyUrl::url_with_credentials).replacen("socks5://", "socks5h://", 1);
         transport.set("all_proxy", url);
         if server.proxy.is_given() {
             // Unlike a variable, the option also overrides Git's configuration.

@@ -65,7 +65,7 @@ pub(crate) fn find_versions(
 ) -> cli::Result<Vec<ChartImage>> {
     with_values(file, chart, |rendering, _, trees| {
         let name = image_name(image);
-        let uses = rendering.map(|rendering| rendering.main_uses(&name)).unwrap_or_default();
+        let uses = rendering.map_or_default(|rendering| rendering.main_uses(&name));
         let places = trees.iter().flat_map(|values| layout::find_places(values, image));
         let mut written: BTreeSet<_> = places.map(|place| place.version()).collect();
         if written.remove(&(None, None)) && written.is_empty() && rendering.is_err() {

@@ -62,8 +62,7 @@ impl<'v> Place<'v> {
         name_key: Option<&str>,
         key: &str,
     ) -> Self {
-        let family =
-            key::classify(key).filter(|_| key != "newTag").map(|(_, family)| family).unwrap_or_default();
+        let family = key::classify(key).filter(|_| key != "newTag").map_or_default(|(_, family)| family);
         let is_digest_key = |key: &&str| {
             let text = section.text(key);
             // A short `sha` is a commit.
@@ -225,7 +224,7 @@ impl<'v> Place<'v> {
         let text = if self.is_combined {
             // The name keeps its spelling.
             let (name, ..) = Reference::split(self.section.text(&self.key));
-            let tag = tag.map(|tag| format!(":{tag}")).unwrap_or_default();
+            let tag = tag.map_or_default(|tag| format!(":{tag}"));
             Some(format!("{name}{tag}{}", digest_suffix.unwrap_or_default()))
         } else if let Some(digest) = digest_suffix {
             Some(format!("{}{digest}", tag.unwrap_or("latest")))

@@ -145,7 +145,7 @@ mod tests {
         let hint = |options: &str, body: &Value| {
             let args = Args::parse_from(["hook-recv"].into_iter().chain(options.split_whitespace()));
             let hook = Webhook::parse(body.to_string().as_bytes()).unwrap();
-            args.filter.explain_near_miss(&hook).map(|(_, hint)| hint).unwrap_or_default()
+            args.filter.explain_near_miss(&hook).map_or_default(|(_, hint)| hint)
         };
         let project = json!({"path_with_namespace": "shop/api"});
         let tag =

@@ -15,7 +15,7 @@ use cli::{Context, Error};
 use delivery_records::{HookEvent, HookState};
 use gitlab_hook::{BuildAction, Webhook};
 use rusqlite::hooks::Wal;
-use rusqlite::types::{FromSql, FromSqlResult, ToSqlOutput, ValueRef};
+use rusqlite::types::{Assign, FromSql, FromSqlResult, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, TransactionBehavior, params};
 
 /// The newest schema version of a spool.
@@ -444,8 +444,8 @@ const STATE_NAMES: [(HookState, &str); 7] = [
 ];
 
 impl ToSql for SqlState {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(state_name(self.0).into())
+    fn to_sql(&self, target: Assign) -> rusqlite::Result<()> {
+        state_name(self.0).to_sql(target)
     }
 }
 

@@ -30,7 +30,7 @@ impl Sources {
             roots.chain([location.path.clone()]).map(|path| path.replace('\\', "/")).collect();
         let existing_path = candidates.iter().find_map(|path| self.longest_existing_suffix(path));
         existing_path.unwrap_or_else(|| {
-            candidates.last().map(|path| path.trim_start_matches("./").to_owned()).unwrap_or_default()
+            candidates.last().map_or_default(|path| path.trim_start_matches("./").to_owned())
         })
     }
 

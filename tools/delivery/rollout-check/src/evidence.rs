@@ -44,7 +44,7 @@ impl Evidence {
                 return Err(Error::invalid(format!("reading {file}"), reason));
             }
         }
-        Ok(Some(evidence).filter(|_| !files.is_empty()))
+        Ok((!files.is_empty()).then_some(evidence))
     }
 
     /// Adds a record; returns false if it comes from another command.

@@ -293,7 +293,7 @@ fn check_dependencies(target: &str, main_class: &str, class_path: &ClassPath) ->
     let mut visited = BTreeSet::new();
     let (mut missing, mut is_needed_at_start, mut has_library) = (Vec::new(), false, false);
     while let Some(user) = pending.pop() {
-        for name in class_path.class(&user).map(|class| class.references).unwrap_or_default() {
+        for name in class_path.class(&user).map_or_default(|class| class.references) {
             if RUNTIME_PACKAGES.iter().any(|package| name.starts_with(package))
                 || !visited.insert(name.clone())
             {

@@ -131,7 +131,7 @@ fn edit_image(
 ) -> Result<bool> {
     let single_source = ImageSource { root: root.clone(), ..source.clone() };
     let image = Image::open(&single_source, None)?;
-    let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
+    let platform = image.config.as_ref().map_or_default(|config| config.platform.clone());
     if image_args.platform.as_ref().is_some_and(|wanted| !platform.satisfies(wanted)) {
         edited_image.skipped_platforms.push(platform.to_string());
         return Ok(false);

@@ -227,7 +227,7 @@ fn open_database(args: &Args) -> cli::Result<advisories::Database> {
     let path = cli::cache_path(args.db.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let context = format!("opening {}", path.display());
     if path.try_exists().is_ok_and(|exists| !exists) {
-        let output = args.db.as_ref().map(|path| format!(" -o {}", path.display())).unwrap_or_default();
+        let output = args.db.as_ref().map_or_default(|path| format!(" -o {}", path.display()));
         let hint = format!(
             "download the public feeds with `vulndb-build --fetch all{output}`, or get your team's database with its --pull"
         );
@@ -306,7 +306,7 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
 /// packages, their names.
 fn describe_gap(set: &CoveredSet, bom: &Bom) -> String {
     let day = set.data_from.as_deref().and_then(|from| from.get(..10));
-    let day = day.map(|day| format!(" (data of {day})")).unwrap_or_default();
+    let day = day.map_or_default(|day| format!(" (data of {day})"));
     let is_few = set.data == DataState::None && set.packages <= 3 && !set.kind.is_distro();
     let packages = bom.packages.iter().filter(|package| is_few && package.kind == set.kind);
     let names: Vec<_> = packages.map(|package| package.name.as_str()).collect();

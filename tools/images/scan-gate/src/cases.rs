@@ -15,8 +15,7 @@ pub(crate) fn from_verdict(verdict: &Verdict) -> impl Iterator<Item = TestCase> 
 fn build_test_case(target: &str, entry: &EvaluatedFinding, outcome: fn(Cause) -> Outcome) -> TestCase {
     // Omit the version, so that the test's name is stable across builds.
     let package = entry.purl.split(['@', '?']).next().unwrap_or_default();
-    let until_suffix =
-        entry.until.as_ref().map(|until_suffix| format!(", until {until_suffix}")).unwrap_or_default();
+    let until_suffix = entry.until.as_ref().map_or_default(|until_suffix| format!(", until {until_suffix}"));
     let fix = match &entry.want {
         Some(version) => format!("fixed in {version}"),
         None => "no fixed version known".to_owned(),

@@ -261,10 +261,7 @@ pub(crate) fn strip_compression_suffix(name: &str) -> &str {
 
 /// Returns a file's extension in lower case, ignoring a compression suffix.
 pub(crate) fn file_extension(name: &str) -> String {
-    strip_compression_suffix(name)
-        .rsplit_once('.')
-        .map(|(_, extension)| extension.to_lowercase())
-        .unwrap_or_default()
+    strip_compression_suffix(name).rsplit_once('.').map_or_default(|(_, extension)| extension.to_lowercase())
 }
 
 /// Returns whether a file with this extension can be part of an OSV feed.

@@ -126,6 +126,6 @@ pub(crate) fn run_command(argv: &[String]) -> Result<(), String> {
     };
     let stderr = String::from_utf8_lossy(&output.stderr);
     let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
-    let last_line = last_line.map(|line| format!(": {}", line.trim())).unwrap_or_default();
+    let last_line = last_line.map_or_default(|line| format!(": {}", line.trim()));
     Err(format!("`{}`: {exit_reason}{last_line}", argv.join(" ")))
 }

@@ -55,7 +55,7 @@ pub(crate) struct Commands {
 
 impl Scenario {
     pub(crate) fn name(self) -> String {
-        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+        self.to_possible_value().map_or_default(|value| value.get_name().to_owned())
     }
 
     /// Returns the commands for hosts where systemd manages haproxy and keepalived, or `None` if they depend

@@ -47,7 +47,7 @@ impl Hook {
         );
         let output = output.map_err(|error| error.to_string())?;
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let stderr = stderr.lines().next().map(|line| format!(": {line}")).unwrap_or_default();
+        let stderr = stderr.lines().next().map_or_default(|line| format!(": {line}"));
         match output.exit {
             ProcessExit::Code(0) => Ok(()),
             ProcessExit::Code(code) => Err(format!("{program}: status {code}{stderr}")),
@@ -65,8 +65,8 @@ fn environment(event: &VrrpEvent) -> [(&'static str, String); 7] {
         ("VRRP_SCOPE", scope.and_then(|scope| scope.as_str().map(str::to_owned)).unwrap_or_default()),
         ("VRRP_NAME", event.name.clone()),
         ("VRRP_STATE", keepalived::state_name(event.to).to_owned()),
-        ("VRRP_FROM", event.from.map(keepalived::state_name).unwrap_or_default().to_owned()),
-        ("VRRP_PRIORITY", event.priority.map(|priority| priority.to_string()).unwrap_or_default()),
+        ("VRRP_FROM", event.from.map_or_default(keepalived::state_name).to_owned()),
+        ("VRRP_PRIORITY", event.priority.map_or_default(|priority| priority.to_string())),
         ("VRRP_FLAP", u8::from(event.flap).to_string()),
         ("VRRP_TIME", event.time.clone()),
     ]

@@ -239,9 +239,7 @@ impl Haproxy {
     fn name(&self) -> String {
         match (&self.stats_socket, &self.saved_stats) {
             (Some(stats), _) => stats.path().display().to_string(),
-            (None, saved_stats) => {
-                saved_stats.as_ref().map(|(input, _)| input.to_string()).unwrap_or_default()
-            }
+            (None, saved_stats) => saved_stats.as_ref().map_or_default(|(input, _)| input.to_string()),
         }
     }
 

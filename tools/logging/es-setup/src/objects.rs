@@ -167,7 +167,7 @@ pub(crate) fn ism_policy(stream: &Stream, owner: Option<&str>) -> Value {
         states.push(json!({"name": STATE_DELETED, "actions": [{"delete": {}}], "transitions": []}));
     }
     // An ISM policy has no `_meta`, so the owner goes into the description.
-    let owner = owner.map(|owner| format!(" (document {owner})")).unwrap_or_default();
+    let owner = owner.map_or_default(|owner| format!(" (document {owner})"));
     json!({"policy": {
         "description": format!("How long logs are kept{owner}"),
         "default_state": STATE_WRITTEN,

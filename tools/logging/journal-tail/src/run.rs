@@ -287,7 +287,7 @@ impl<'a> Tailer<'a> {
 
     /// Counts and reports entries that the journal deleted before they were read.
     fn report_gap(&mut self, missing: Option<u64>, next: &Cursor) {
-        let gap_start = self.position.cursor.as_ref().map(format_time).unwrap_or_default();
+        let gap_start = self.position.cursor.as_ref().map_or_default(format_time);
         let gap_end = format_time(next);
         self.position.last_loss.add(missing.unwrap_or(0));
         let message = if let Some(missing) = missing {

@@ -35,7 +35,7 @@ pub(crate) fn document_token(document: &Document, space: Option<&str>) -> String
 
 /// The start and the end of the IDs of a document's objects in a space.
 pub(crate) fn id_affixes(document: &Document, space: Option<&str>) -> (String, String) {
-    (format!("{ID_PREFIX}{}.", document.name), space.map(|space| format!("@{space}")).unwrap_or_default())
+    (format!("{ID_PREFIX}{}.", document.name), space.map_or_default(|space| format!("@{space}")))
 }
 
 /// Renders all objects of a document, each after the objects that it refers to.

@@ -95,7 +95,7 @@ impl PodCache {
         cached.selection = Some(selection);
         let node = args.node.as_ref().map(|node| http_client::percent_encode(node, ""));
         let mut cache = Self {
-            selector: node.map(|node| format!("&fieldSelector=spec.nodeName%3D{node}")).unwrap_or_default(),
+            selector: node.map_or_default(|node| format!("&fieldSelector=spec.nodeName%3D{node}")),
             labels: args.labels.clone(),
             request_timeout: *args.wait,
             state: args.state.clone(),

@@ -67,10 +67,7 @@ impl FormatArgs {
             drop_patterns: self.drop_patterns.clone(),
             min_level: self.min_level,
             mask_patterns: self.mask_patterns.clone(),
-            annotations: Annotations {
-                pods: self.pods.as_deref().map(read_pods).unwrap_or_default(),
-                patterns,
-            },
+            annotations: Annotations { pods: self.pods.as_deref().map_or_default(read_pods), patterns },
         })
     }
 }

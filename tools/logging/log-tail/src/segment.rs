@@ -424,7 +424,7 @@ mod tests {
             read_chunks(&mut segment(&unterminated_line).0, true).iter().map(String::len).collect();
         assert_eq!(lengths, [MAX_LINE_BYTES, MAX_LINE_BYTES, MAX_LINE_BYTES / 2]);
         let letters = "€".repeat(MAX_LINE_BYTES / 2);
-        assert!(read_chunks(&mut segment(letters.as_bytes()).0, true).concat() == letters);
+        assert_eq!(read_chunks(&mut segment(letters.as_bytes()).0, true).concat(), letters);
     }
 
     #[test]

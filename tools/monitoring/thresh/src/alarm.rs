@@ -164,7 +164,7 @@ impl AlarmState {
             Level::Warning => (Status::Warn, Severity::Medium, cause.to_owned()),
             Level::Critical => (Status::Fail, Severity::Critical, format!("{cause}, and critical")),
         };
-        let unit = metric.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default();
+        let unit = metric.unit.as_deref().map_or_default(|unit| format!(" {unit}"));
         let current = metric.value.map(|value| format!("{value}{unit}")).or_else(|| metric.state.clone());
         let want = violated_limit.map(|(_, description)| description);
         Some(Finding { status, severity, current, want, why, ..series.finding() })

@@ -181,7 +181,7 @@ impl<'a> Shipper<'a> {
                 }
                 // Send the values before the invalid line, then fail.
                 self.flush_all()?;
-                let field = invalid.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
+                let field = invalid.field.as_ref().map_or_default(|field| format!(": {field}"));
                 return Err(Error::invalid(
                     format!("{context} line {}{field}", line.number),
                     invalid.message,

@@ -412,7 +412,7 @@ fn login_entries(facts: &Facts) -> Vec<String> {
 fn render_host(Host { name, destination, roles, facts }: &Host, defaults: &Facts) -> String {
     let link = &facts.links[0];
     let key = if link.address.is_ipv4() { "ip" } else { "ip6" };
-    let os = facts.os.as_ref().map(|os| format!(", os: {}", yaml_string(os))).unwrap_or_default();
+    let os = facts.os.as_ref().map_or_default(|os| format!(", os: {}", yaml_string(os)));
     let inherited = login_entries(defaults);
     let mut login = login_entries(facts);
     login.retain(|entry| !inherited.contains(entry));

@@ -37,7 +37,7 @@ pub(crate) struct PipelineArgs {
 
 pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
     let password = args.password.as_deref().or(args.url.is_none().then_some("env:SHOP_PASSWORD"));
-    let password = password.map(|secret| format!(", password: {}", yaml_string(secret))).unwrap_or_default();
+    let password = password.map_or_default(|secret| format!(", password: {}", yaml_string(secret)));
     let fill = |template: &str| {
         template
             .replace("@name@", &yaml_string(name))
@@ -122,7 +122,7 @@ fn allows_capture(document: &str) -> Result<bool> {
         _ => return Err(Error::unavailable(context, messages.trim())),
     }
     let Finding { current, fix, .. } = serde_json::from_slice(&output.stdout).invalid(context)?;
-    let fix = fix.map(|fix| fix + "; then ").unwrap_or_default();
+    let fix = fix.map_or_default(|fix| fix + "; then ");
     cli::warn_with_hint(
         format!("changes cannot be captured: {}", current.unwrap_or_default()),
         format!("{fix}write `mode: cdc`, and run db-capture check"),

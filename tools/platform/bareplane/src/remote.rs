@@ -157,7 +157,7 @@ impl RemoteArgs {
             words.extend(host.ssh.config.iter().flat_map(|file| ["-F".to_owned(), file.clone()]));
             words.extend((host.ssh.port != 22).then(|| format!("-p{}", host.ssh.port)));
             words.extend(host.ssh.key.iter().flat_map(|key| ["-i".to_owned(), key.clone()]));
-            let user = host.ssh.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
+            let user = host.ssh.user.as_ref().map_or_default(|user| format!("{user}@"));
             words.push(format!(
                 "{user}{}",
                 host.ssh.host.clone().unwrap_or_else(|| ssh::client::address(host))

@@ -154,7 +154,7 @@ pub(crate) enum Copy {
 impl Copy {
     pub(crate) fn open(sink: &Sink, access: &Access) -> cli::Result<Self> {
         if let Sink::Warehouse(warehouse) = sink {
-            let prefix = warehouse.schema.as_ref().map(|schema| format!("{schema}.")).unwrap_or_default();
+            let prefix = warehouse.schema.as_ref().map_or_default(|schema| format!("{schema}."));
             return Ok(Self::Warehouse(
                 Box::new(Database::new(&warehouse.url, warehouse.password.as_ref(), access.stop)?),
                 prefix,

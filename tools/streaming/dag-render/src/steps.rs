@@ -390,7 +390,7 @@ impl Planner<'_> {
         }
         let step = new_step(name, name, command, upstream);
         Step {
-            preparations: windows.map(|_| self.engine_check(name)).unwrap_or_default(),
+            preparations: windows.map_or_default(|_| self.engine_check(name)),
             retries_any_failure: is_spark,
             has_state: is_spark && self.pipeline.spark.checkpoints.is_none(),
             ..step

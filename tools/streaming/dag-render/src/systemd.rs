@@ -28,10 +28,8 @@ pub(crate) fn render(
         )
     };
     let target = format!("bareplane-{pipeline}.target");
-    let state_directory = state_dir
-        .strip_prefix("/var/lib/")
-        .map(|path| format!("StateDirectory={path}\n"))
-        .unwrap_or_default();
+    let state_directory =
+        state_dir.strip_prefix("/var/lib/").map_or_default(|path| format!("StateDirectory={path}\n"));
     if !document.spark.offline && steps.iter().any(|step| document.is_spark_step(&step.owner)) {
         cli::info(format!(
             "Spark's home is {state_dir}; move an existing Ivy cache (~/.ivy2*) there, or it downloads its jars again"

@@ -215,7 +215,7 @@ impl<'a> TableSource<'a> {
     }
 
     fn commit_with_overlap(&mut self, reader: &Reader) -> cli::Result<()> {
-        self.checkpoint.seen = reader.overlap().map(Overlap::seen).unwrap_or_default();
+        self.checkpoint.seen = reader.overlap().map_or_default(Overlap::seen);
         self.commit()
     }
 

@@ -215,7 +215,7 @@ impl Extractor<'_> {
     /// Saves the checkpoint, with the rows that the reader has seen within the `--overlap` period.
     fn save_with_overlap(&mut self, reader: &Reader) -> cli::Result<()> {
         self.unsaved_rows = 0;
-        self.checkpoint.seen = reader.overlap().map(Overlap::seen).unwrap_or_default();
+        self.checkpoint.seen = reader.overlap().map_or_default(Overlap::seen);
         self.save_checkpoint()
     }
 

@@ -160,7 +160,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let connection =
         args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
-    let watch_settings = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();
+    let watch_settings = document.as_ref().map_or_default(|document| document.watch.clone());
     let limits = Limits {
         max_lag: args.max.or(watch_settings.lag_max),
         max_age: args.max_age.map(Duration::from).or(watch_settings.age_max.map(Duration::from)),

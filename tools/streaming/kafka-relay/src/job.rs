@@ -96,7 +96,7 @@ impl Job {
                 .hint("use nifi-flow run"));
             }
             (from, to, is_raw) = (Endpoint::Pipe, Endpoint::Topic(source.to.clone()), true);
-            key_paths = document.topics.get(&source.to).map(|topic| topic.key.clone()).unwrap_or_default();
+            key_paths = document.topics.get(&source.to).map_or_default(|topic| topic.key.clone());
         }
         if from == Endpoint::Pipe && to == Endpoint::Pipe {
             return Err(Error::invalid(context, "neither side is a topic")

@@ -257,10 +257,8 @@ pub(crate) fn merge_journal(
     changes: Vec<TopicChange>,
     began_ms: u128,
 ) -> Journal {
-    let mut merged_changes = last_apply
-        .filter(|last_apply| !last_apply.done)
-        .map(|last_apply| last_apply.changes)
-        .unwrap_or_default();
+    let mut merged_changes =
+        last_apply.filter(|last_apply| !last_apply.done).map_or_default(|last_apply| last_apply.changes);
     for new_change in changes {
         match merged_changes.iter_mut().find(|earlier_change| earlier_change.topic == new_change.topic) {
             Some(earlier_change) => {
@@ -340,11 +338,7 @@ mod tests {
         let claim = serde_json::to_vec(&Claim::default()).unwrap();
         for key in ["shop-eu/V", "shop-eu", "sho", "shop/V"] {
             ledger
-                .load_entry(
-                    "shop",
-                    Some(key.as_bytes()),
-                    Some(&claim).filter(|_| key.contains('/')).map(Vec::as_slice),
-                )
+                .load_entry("shop", Some(key.as_bytes()), key.contains('/').then_some(claim.as_slice()))
                 .unwrap();
         }
         assert_eq!(ledger.stored_claims.keys().collect::<Vec<_>>(), ["V"]);

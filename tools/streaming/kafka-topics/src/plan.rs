@@ -292,7 +292,7 @@ impl Plan {
             );
             self.refuse(topic, "partitioner_change", reason, change.fix(), Some(FaultKind::Invalid));
         }
-        let mut managed_settings = claim.map(|claim| claim.config.clone()).unwrap_or_default();
+        let mut managed_settings = claim.map_or_default(|claim| claim.config.clone());
         // Reset the settings that this pipeline set and the document no longer has.
         for removed_setting in managed_settings.iter().filter(|name| !desired_spec.config.contains_key(*name))
         {

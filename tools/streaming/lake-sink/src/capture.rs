@@ -53,7 +53,7 @@ pub(crate) fn run(
     let state = stream.read_state()?;
     job.topics = state.source.positions.keys().cloned().collect();
     let mut tables = Tables::open(&job, access, format!("capture.{}", stream.name))?;
-    let document = args.pipeline.as_ref().map(ToString::to_string).unwrap_or_default();
+    let document = args.pipeline.as_ref().map_or_default(ToString::to_string);
     let mut findings = Vec::new();
     if args.check {
         findings = stream.findings(&state, [sink].into_iter(), &document);

@@ -201,7 +201,7 @@ impl<'a> RunState<'a> {
             .as_ref()
             .map_or(error, |row| InvalidRow { field: None, reason: row.reason.to_owned() });
         let Some(reject) = &mut self.reject_writer else {
-            let field = error.field.map(|field| format!("{field}: ")).unwrap_or_default();
+            let field = error.field.map_or_default(|field| format!("{field}: "));
             return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", error.reason))
                 .hint("--reject FILE keeps such rows and continues"));
         };

@@ -32,7 +32,7 @@ pub(crate) const RENDERED_COMMENT: &str = "Rendered by nifi-flow: change the pip
 /// even if the comment was edited.
 pub(crate) fn is_rendered_for(snapshot: &Value, pipeline: &str) -> bool {
     let group = &nifi::rendered_part(snapshot)["flowContents"];
-    let services = group["controllerServices"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let services = group["controllerServices"].as_array().map_or_default(Vec::as_slice);
     let is_rendered = |service: &Value| {
         service["identifier"]
             == nifi::uuid(&format!("{pipeline}/{}", service["name"].as_str().unwrap_or_default()))

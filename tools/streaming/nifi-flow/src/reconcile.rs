@@ -125,7 +125,7 @@ impl<'a> Reconciler<'a> {
     /// Returns the names of the groups outside the pipeline's that use its parameter context.
     fn other_users_of_context(&self) -> Vec<&str> {
         let group = self.group.as_ref().map(|(id, _)| id.as_str());
-        self.parameter_context.as_ref().map(|context| context.bound_groups_outside(group)).unwrap_or_default()
+        self.parameter_context.as_ref().map_or_default(|context| context.bound_groups_outside(group))
     }
 
     fn build_plan(&self, secrets: SecretSelection) -> cli::Result<Plan> {

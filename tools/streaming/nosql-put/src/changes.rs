@@ -180,7 +180,7 @@ impl<'a> StoreTarget<'a> {
 
     fn write_state(&mut self, state: &State) -> cli::Result<()> {
         while self.state.as_ref().is_none_or(|(stored, _)| stored != state) && !self.try_write_state(state)? {
-            let expected = self.state.as_ref().map(|(stored, _)| stored.clone()).unwrap_or_default();
+            let expected = self.state.as_ref().map_or_default(|(stored, _)| stored.clone());
             let found = self.read_state()?;
             if found.is_equivalent(state) {
                 break;

@@ -25,7 +25,7 @@ impl Rejects {
         if let Some(writer) = &mut self.writer {
             return writer.write(&error.into_reject(number, line, length));
         }
-        let field_suffix = error.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
+        let field_suffix = error.field.as_ref().map_or_default(|field| format!(": {field}"));
         Err(Error::invalid(format!("{} line {number}{field_suffix}", self.context), error.message)
             .hint("--reject FILE keeps such rows and continues"))
     }

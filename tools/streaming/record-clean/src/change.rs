@@ -179,7 +179,7 @@ impl Change {
         let mut layers: Vec<Row<'a>> = std::mem::take(&mut self.layers);
         self.fill_envelope(layers.last_mut().unwrap_or(record));
         for name in path.iter().rev() {
-            let json = layers.pop().map(|layer| layer.json()).unwrap_or_default();
+            let json = layers.pop().map_or_default(|layer| layer.json());
             layers.last_mut().unwrap_or(record).set_field(name, json);
         }
     }

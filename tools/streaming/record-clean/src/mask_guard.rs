@@ -177,8 +177,7 @@ impl MaskGuard {
 
     pub(crate) fn unmatched_error(&self, context: &str, rule: &str) -> cli::Error {
         let path = &self.path;
-        let suggestion =
-            self.suggested_name.as_ref().map(|name| format!("did you mean {name}? ")).unwrap_or_default();
+        let suggestion = self.suggested_name.as_ref().map_or_default(|name| format!("did you mean {name}? "));
         cli::Error::invalid(context, format!("{rule}: the rows have no field {path}"))
             .hint(format!("{suggestion}if {path} is just rare, use {}", path.pointer()))
     }

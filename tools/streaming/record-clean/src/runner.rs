@@ -249,8 +249,8 @@ impl<'a> Runner<'a> {
             "not a JSON object".clone_into(&mut violation.error);
         }
         if self.rejects.is_none() {
-            let rule = violation.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
-            let field = violation.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
+            let rule = violation.rule.map_or_default(|rule| format!(" ({rule})"));
+            let field = violation.field.as_ref().map_or_default(|field| format!("{field}: "));
             let context = format!("{} line {}", self.context, line.number);
             return Err(Error::invalid(context, format!("{field}{}{rule}", violation.error))
                 .hint("--reject FILE keeps such rows and continues"));

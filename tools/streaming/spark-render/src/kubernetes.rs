@@ -53,7 +53,7 @@ pub(crate) fn manifest(pods: &PodBuilder) -> String {
         )
     };
     let driver = indent(&yaml::write(&pods.driver_spec(), quoting::yaml_scalar), "      ");
-    let claim = pods.checkpoint_dir().map(|_| checkpoint_claim(pods, &labels)).unwrap_or_default();
+    let claim = pods.checkpoint_dir().map_or_default(|_| checkpoint_claim(pods, &labels));
     let account = quoting::yaml_scalar(settings.service_account.as_ref().unwrap_or(name));
     let step_name = &job.name;
     format!(

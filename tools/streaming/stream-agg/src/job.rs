@@ -361,7 +361,7 @@ fn fields_and_time(text: &str) -> Option<(Vec<String>, Span)> {
     let (fields, within) = text.rsplit_once(':')?;
     let field_paths: Vec<_> = fields.split('+').map(str::to_owned).collect();
     let are_valid = field_paths.iter().all(|path| ndjson::FieldSelector::new().select(path).is_ok());
-    Some((field_paths, within.parse().ok()?)).filter(|_| are_valid)
+    are_valid.then_some((field_paths, within.parse().ok()?))
 }
 
 impl FromStr for Dedupe {

@@ -258,8 +258,8 @@ impl<'a> Stage<'a> {
     pub(crate) fn save(&self) -> Vec<u8> {
         let sections = [
             self.engine.save(),
-            self.dedupe.as_ref().map(Deduplicator::save).unwrap_or_default(),
-            self.join.as_ref().map(IntervalJoin::save).unwrap_or_default(),
+            self.dedupe.as_ref().map_or_default(Deduplicator::save),
+            self.join.as_ref().map_or_default(IntervalJoin::save),
             serde_json::to_vec(&self.partitions).unwrap_or_default(),
         ];
         sections.iter().flat_map(|part| [&(part.len() as u64).to_le_bytes(), &part[..]].concat()).collect()

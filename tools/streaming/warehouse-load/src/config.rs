@@ -136,7 +136,7 @@ pub(crate) fn find_step<'a>(pipeline: &'a Pipeline, args: &LoadArgs) -> cli::Res
 fn from_pipeline((pipeline, warehouse): Step, explicit_input: Option<RowSource>) -> cli::Result<RawConfig> {
     let warehouse = warehouse.clone();
     let lake = pipeline.lake(&warehouse.from);
-    let url = lake.map(|lake| lake.url.clone()).unwrap_or_default();
+    let url = lake.map_or_default(|lake| lake.url.clone());
     // For a lake, `file:PATH` is its directory, not a file that contains the URL.
     let url = if url.starts_with("env:") { UrlText::read(&url)?.as_str().to_owned() } else { url };
     let topic = warehouse.topic.or_else(|| lake.and_then(|lake| lake.from.first().cloned()));

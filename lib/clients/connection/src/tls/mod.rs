@@ -16,3 +16,9 @@ pub use explanation::{Explanation, Problem, causes, explain, explain_client, exp
 pub use identity::Identity;
 pub use server::server_config;
 pub use trust::{Fingerprint, Trust, read_ca_file};
+
+/// Returns the cryptography of all connections.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but aws-lc would lengthen every build")]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}

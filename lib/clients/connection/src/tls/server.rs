@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -21,7 +20,7 @@ use crate::Error;
 /// # Errors
 /// Fails if the identity is invalid, or `client_ca` has no certificate.
 pub fn server_config(identity: &Identity, client_ca: Option<&[u8]>) -> crate::Result<ServerConfig> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(super::crypto_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(|error| Error::invalid(error.to_string()))?;

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved};
 use x509::{Certificate, PublicKey};
@@ -15,7 +15,7 @@ const MIN_RSA_KEY_BITS: usize = 2048;
 
 /// The signature algorithms of the crypto provider.
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
-    LazyLock::new(|| ring::default_provider().signature_verification_algorithms);
+    LazyLock::new(|| super::crypto_provider().signature_verification_algorithms);
 
 /// Verifies the peer's signature of a TLS 1.2 handshake.
 pub(super) fn verify_tls12(

@@ -65,7 +65,7 @@ impl MariadbGtidEvent {
 
 fn source_name(uuid: [u8; 16], tag: Option<&str>) -> String {
     let groups = [0..4, 4..6, 6..8, 8..10, 10..16].map(|range| data_encoding::HEXLOWER.encode(&uuid[range]));
-    groups.join("-") + &tag.map(|tag| format!(":{tag}")).unwrap_or_default()
+    groups.join("-") + &tag.map_or_default(|tag| format!(":{tag}"))
 }
 
 impl GtidSet {

@@ -599,8 +599,7 @@ pub(super) fn unique_key(connection: &mut Connection, schema: &str, table: &str)
     Ok(unique_indexes
         .into_iter()
         .find(|(_, _, is_usable)| *is_usable)
-        .map(|(_, columns, _)| columns)
-        .unwrap_or_default())
+        .map_or_default(|(_, columns, _)| columns))
 }
 
 impl std::fmt::Debug for Reader {

@@ -23,7 +23,7 @@ pub(super) fn identify_table(
     name: &str,
     cdc: &mut CdcOptions,
 ) -> Result<IdentifiedTable> {
-    let stored_tables = cdc.resume_from.as_ref().map(|position| position.tables.clone()).unwrap_or_default();
+    let stored_tables = cdc.resume_from.as_ref().map_or_default(|position| position.tables.clone());
     let table = match table::find_table(connection, name) {
         Err(error) if error.code == Some("no_such_table") => {
             let has_name =

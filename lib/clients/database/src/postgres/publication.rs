@@ -299,7 +299,7 @@ fn inheriting_tables(connection: &Connection, table: u32) -> Result<String> {
     let sql =
         "SELECT coalesce(string_agg(i.inhrelid::regclass::text, ', '), '') FROM pg_catalog.pg_inherits i
         JOIN pg_catalog.pg_class c ON c.oid = i.inhparent WHERE c.oid = $1 AND c.relkind = 'r'";
-    Ok(connection.query_rows(sql, &[&table])?.first().map(|row| row.get(0)).unwrap_or_default())
+    Ok(connection.query_rows(sql, &[&table])?.first().map_or_default(|row| row.get(0)))
 }
 
 #[cfg(test)]

@@ -114,7 +114,7 @@ impl Relations {
                 self.types.extend(connection.load_types()?);
                 let rows =
                     connection.query_rows("SELECT format_type($1, $2)", &[&logged.oid, &logged.modifier])?;
-                rows.first().map(|row| row.get(0)).unwrap_or_default()
+                rows.first().map_or_default(|row| row.get(0))
             };
             signatures.push(format!("{} {sql_type}", logged.name));
         }

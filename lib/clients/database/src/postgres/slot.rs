@@ -187,8 +187,7 @@ pub(super) fn map_slot_error(error: tokio_postgres::Error, slot: &str) -> Error 
     match code.as_deref() {
         // Object not in prerequisite state, undefined object, or undefined file (a removed WAL segment).
         Some("55000" | "42704" | "58P01") => {
-            let message =
-                error.as_db_error().map(|db_error| db_error.message().to_owned()).unwrap_or_default();
+            let message = error.as_db_error().map_or_default(|db_error| db_error.message().to_owned());
             wal_lost(slot, &message)
         }
         _ => error.into(),

@@ -61,7 +61,7 @@ fn split_host(text: &str) -> Result<(String, String), String> {
     let (host, port) = Address::split(text).map_err(|_| URL_SYNTAX)?;
     // An IPv6 address may have a zone, whose `%` is often not encoded.
     let host = if host.contains(':') { decode(host) } else { decode_strictly(host) }?;
-    Ok((host, port.map(|port| port.to_string()).unwrap_or_default()))
+    Ok((host, port.map_or_default(|port| port.to_string())))
 }
 
 /// Percent-decodes a URL component. A `%` that starts no escape stands for itself.

@@ -64,7 +64,7 @@ impl TokenEndpoint {
             Some(_) => return Err(invalid(format!("{URL_ENCODE} can only be true or false"))),
         };
         let scope = settings.get(SCOPE).filter(|scope| !scope.is_empty());
-        let scope = scope.map(|scope| format!("&scope={}", percent_encode(scope, ""))).unwrap_or_default();
+        let scope = scope.map_or_default(|scope| format!("&scope={}", percent_encode(scope, "")));
         let request = Request::new("POST", url)
             .header("authorization", &format!("Basic {}", BASE64.encode(user_and_password.as_bytes())))
             .header("content-type", "application/x-www-form-urlencoded")

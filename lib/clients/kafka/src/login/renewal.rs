@@ -74,7 +74,7 @@ impl Login {
                 let state = LoginState { token, extensions, clients, next_client_id: 0, failure, last_lapse };
                 Self(Arc::new(Mutex::new(state)))
             });
-            let state = login.as_ref().map(|login| Arc::downgrade(&login.0)).unwrap_or_default();
+            let state = login.as_ref().map_or_default(|login| Arc::downgrade(&login.0));
             if sender.send(login).is_ok() {
                 renew(&state, &fetch);
             }

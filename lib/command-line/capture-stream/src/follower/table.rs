@@ -32,7 +32,7 @@ impl Table {
     }
 
     pub(super) fn position(&self) -> Position {
-        self.taken.as_ref().map(|state| state.position).unwrap_or_default()
+        self.taken.as_ref().map_or_default(|state| state.position)
     }
 
     /// Returns the offset of the first change that waits for a commit.

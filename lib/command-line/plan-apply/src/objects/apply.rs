@@ -92,7 +92,7 @@ fn suspend_other_transaction(last: Option<&Transaction>, path: &Path, target: &S
 
 /// Adds operations to those of a resumed apply, so that undo restores the state before both.
 fn merge_operations(resumed: Option<Transaction>, operations: &[Operation]) -> Vec<Operation> {
-    let mut merged_operations = resumed.map(|resumed| resumed.operations).unwrap_or_default();
+    let mut merged_operations = resumed.map_or_default(|resumed| resumed.operations);
     let positions: HashMap<_, _> = merged_operations
         .iter()
         .enumerate()

@@ -400,7 +400,7 @@ impl FromStr for Range {
 
 impl fmt::Display for Range {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bound = |bound: &Option<Decimal>| bound.as_ref().map(ToString::to_string).unwrap_or_default();
+        let bound = |bound: &Option<Decimal>| bound.as_ref().map_or_default(ToString::to_string);
         write!(f, "{}..{}", bound(&self.min), bound(&self.max))
     }
 }

@@ -56,7 +56,7 @@ fn strings(block: &Value, name: &str) -> Vec<Value> {
 }
 
 fn append(object: &mut Value, name: &str, items: Vec<Value>) {
-    let mut fields: Map<_, _> = object.as_object_mut().map(std::mem::take).unwrap_or_default();
+    let mut fields: Map<_, _> = object.as_object_mut().map_or_default(std::mem::take);
     if let Value::Array(list) = fields.entry(name).or_insert_with(|| json!([])) {
         list.extend(items);
     }

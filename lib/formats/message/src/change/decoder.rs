@@ -290,9 +290,7 @@ impl Decoder {
             is_snapshot: false,
             has_unique_position: false,
             table: Cow::Borrowed(""),
-            position: message
-                .map(|message| Position::default().or_message_offset(message))
-                .unwrap_or_default(),
+            position: message.map_or_default(|message| Position::default().or_message_offset(message)),
         };
         let change = Change { op, is_native: false, path: &[], before, after };
         self.convert_debezium(&change, schema, false, message, &mut row_change)?;

@@ -86,7 +86,7 @@ impl Position {
     /// Returns the offset of the message in a line; the default if the line is no message.
     pub fn from_message(line: &[u8]) -> Self {
         let message = ObjectFields::parse(line).filter(|fields| fields.is_record("message"));
-        message.map(|message| Self::default().or_message_offset(&message)).unwrap_or_default()
+        message.map_or_default(|message| Self::default().or_message_offset(&message))
     }
 
     /// Reads the `src` of a `row_change`.

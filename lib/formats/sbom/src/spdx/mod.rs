@@ -212,7 +212,7 @@ fn build_bom(input: InputDocument) -> Bom {
     let is_target = |package: &&Package| package.is_target() || !subject.is_empty() && package.id == subject;
     let target = packages.iter().find(is_target);
     let (layers, unread_files, harmless_files) =
-        component::parse_image_properties(&target.map(Package::properties).unwrap_or_default());
+        component::parse_image_properties(&target.map_or_default(Package::properties));
     let os = packages.iter().find(|package| package.is_operating_system());
     let digest = target.map(|target| target.version_info.clone()).filter(|digest| digest.starts_with("sha"));
     let mut package_list = PackageList {

@@ -88,7 +88,7 @@ fn reading_ahead_gives_the_same_rows_notes_and_errors() {
     {
         let text = (rows.clone() + &end).leak().as_bytes();
         let ahead = read_all(text, true);
-        assert!(ahead == read_all(text, false));
+        assert_eq!(ahead, read_all(text, false));
         assert_eq!((ahead.1.is_empty(), ahead.2.is_some(), ahead.3), (has_error, has_error, true));
     }
 }

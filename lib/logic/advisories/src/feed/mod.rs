@@ -138,7 +138,7 @@ fn node_to_json(node: Node) -> Json {
 
 /// Returns the text of the first element of this name below `node`; empty if there is none.
 fn element_text(node: xml::Node, name: &str) -> String {
-    node.descendants().find(|child| child.tag_name().name() == name).map(xml::text).unwrap_or_default()
+    node.descendants().find(|child| child.tag_name().name() == name).map_or_default(xml::text)
 }
 
 /// Returns the day in the `date` attribute of the first element of this name below `node`.

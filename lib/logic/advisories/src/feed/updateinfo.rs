@@ -46,7 +46,7 @@ fn parse_update(id: &str, update: Node) -> Result<FeedEntry, FeedError> {
             continue;
         }
         let epoch = package.attribute("epoch").filter(|epoch| !matches!(*epoch, "" | "0"));
-        let epoch = epoch.map(|epoch| format!("{epoch}:")).unwrap_or_default();
+        let epoch = epoch.map_or_default(|epoch| format!("{epoch}:"));
         let fixed = RangeEnd::Fixed(format!("{epoch}{}-{}", attribute("version")?, attribute("release")?));
         affected.push(AffectedPackage {
             fixed_since: issued.clone(),

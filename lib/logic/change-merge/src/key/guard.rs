@@ -238,7 +238,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
                 .or(merger.message_key.as_ref().map(|(_, position)| position));
             keyed_since.map_or(Ok(()), |position| self.check_message_keys(&queue, position, target))?;
             let mut lookups = queue.iter().enumerate().filter(|(_, entry)| !entry.lookup_columns.is_empty());
-            let columns = lookups.next().map(|(_, entry)| entry.lookup_columns.clone()).unwrap_or_default();
+            let columns = lookups.next().map_or_default(|(_, entry)| entry.lookup_columns.clone());
             let other = lookups.find(|(_, entry)| entry.lookup_columns != columns);
             let rest = queue.split_off(other.map_or(queue.len(), |(index, _)| index));
             if !columns.is_empty() {

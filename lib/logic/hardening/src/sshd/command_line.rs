@@ -73,7 +73,7 @@ pub(super) fn read<F: Files + ?Sized>(system: &F) -> Result<CommandLine, F::Erro
         arguments.extend([config.with_text("-f"), config]);
     }
     for (file, variable) in SCRIPT_ARGUMENTS {
-        arguments.extend(read_variables(system, file)?.get(variable).map(Located::words).unwrap_or_default());
+        arguments.extend(read_variables(system, file)?.get(variable).map_or_default(Located::words));
     }
     Ok(parse_arguments(arguments))
 }
@@ -111,7 +111,7 @@ fn unit_arguments<F: Files + ?Sized>(system: &F) -> Result<Option<Vec<Located>>,
             Vec::from_iter(variables.get(name.trim_matches(['{', '}'])).cloned())
         }
         // Each variable is expanded once, so that repeating it cannot multiply the input.
-        Some(name) => variables.remove(name).as_ref().map(Located::words).unwrap_or_default(),
+        Some(name) => variables.remove(name).as_ref().map_or_default(Located::words),
         None => vec![word],
     };
     Ok(command.map(|command| command.words().into_iter().flat_map(expand).collect()))

@@ -48,8 +48,12 @@ impl<'a> Header<'a> {
     /// Returns the data from a tag's first value on, and the number of values. Returns `None` if the tag is
     /// missing or has another type.
     fn find_tag(&self, tag: u32, types: &[u32]) -> Option<(&'a [u8], usize)> {
-        let entry =
-            self.entries.chunks_exact(16).find(|entry| u32_at(entry, 0, ByteOrder::Big) == Some(tag))?;
+        let entry = self
+            .entries
+            .as_chunks::<16>()
+            .0
+            .iter()
+            .find(|entry| u32_at(*entry, 0, ByteOrder::Big) == Some(tag))?;
         if !types.contains(&u32_at(entry, 4, ByteOrder::Big)?) {
             return None;
         }
@@ -74,13 +78,13 @@ impl<'a> Header<'a> {
     /// Returns all integers of a tag.
     pub(super) fn numbers(&self, tag: u32) -> impl Iterator<Item = u32> + use<'a> {
         let (tag_data, count) = self.find_tag(tag, &[TYPE_INT32]).unwrap_or_default();
-        tag_data.chunks_exact(4).take(count).filter_map(|number| u32_at(number, 0, ByteOrder::Big))
+        tag_data.as_chunks().0.iter().take(count).map(|number| u32::from_be_bytes(*number))
     }
 
     /// Returns all 16-bit integers of a tag.
     pub(super) fn short_numbers(&self, tag: u32) -> impl Iterator<Item = u16> + use<'a> {
         let (tag_data, count) = self.find_tag(tag, &[TYPE_INT16]).unwrap_or_default();
-        tag_data.chunks_exact(2).take(count).map(|number| u16::from_be_bytes([number[0], number[1]]))
+        tag_data.as_chunks().0.iter().take(count).map(|number| u16::from_be_bytes(*number))
     }
 
     /// Returns the first integer of a tag.

@@ -22,8 +22,11 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
     let read_number = |bytes: &[u8], offset| usize_at(bytes, offset, ByteOrder::Little);
     let slot_page_count = read_number(database, 12)?;
     // The file header occupies the first two slots.
-    let slots =
-        slice_at(database, 0, slot_page_count.checked_mul(PAGE_BYTES)?)?.chunks_exact(SLOT_BYTES).skip(2);
+    let slots = slice_at(database, 0, slot_page_count.checked_mul(PAGE_BYTES)?)?
+        .as_chunks::<SLOT_BYTES>()
+        .0
+        .iter()
+        .skip(2);
     for slot in slots {
         if !slot.starts_with(b"Slot") {
             return None;

@@ -206,7 +206,7 @@ fn committed_pages(wal: &[u8]) -> Option<HashMap<usize, &[u8]>> {
 }
 
 fn checksum(mut sum: (u32, u32), bytes: &[u8], order: ByteOrder) -> (u32, u32) {
-    for pair in bytes.chunks_exact(8) {
+    for pair in bytes.as_chunks::<8>().0 {
         let word = |offset| u32_at(pair, offset, order).unwrap_or_default();
         sum.0 = sum.0.wrapping_add(word(0)).wrapping_add(sum.1);
         sum.1 = sum.1.wrapping_add(word(4)).wrapping_add(sum.0);

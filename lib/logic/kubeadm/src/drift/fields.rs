@@ -10,9 +10,8 @@ use serde_json::Value;
 use super::Settings;
 use super::settings::{env_setting, is_equivalent, value_text};
 
-static STOCK: LazyLock<Value> = LazyLock::new(|| {
-    yaml::parse(include_str!("stock.yaml")).map(|stock| stock.value.to_json()).unwrap_or_default()
-});
+static STOCK: LazyLock<Value> =
+    LazyLock::new(|| yaml::parse(include_str!("stock.yaml")).map_or_default(|stock| stock.value.to_json()));
 /// Parts of the names of fields that controllers maintain, that kubeadm keeps, or that only record an action.
 const IGNORED_FIELDS: [&str; 10] = [
     "annotations.bareplane/",

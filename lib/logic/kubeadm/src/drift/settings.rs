@@ -58,7 +58,7 @@ pub(super) fn parse_extra_args(arguments: &Value) -> Settings {
     collect_flags(match arguments {
         Value::Object(map) => map.iter().map(|(name, value)| (name.clone(), value_text(value))).collect(),
         list => {
-            let flag_value = |flag: &Value| flag.get("value").map(value_text).unwrap_or_default();
+            let flag_value = |flag: &Value| flag.get("value").map_or_default(value_text);
             array_items(list).iter().map(|flag| (value_text(&flag["name"]), flag_value(flag))).collect()
         }
     })
@@ -105,8 +105,7 @@ pub(super) fn volume_setting(mount: &Value, host_path: &Value, path_type: &Value
 /// Returns the setting for an environment variable. Its value may be a secret, so only a digest is stored and
 /// shown.
 pub(super) fn env_setting(variable: &Value) -> (String, String) {
-    let variable_value =
-        variable.get("valueFrom").or(variable.get("value")).map(value_text).unwrap_or_default();
+    let variable_value = variable.get("valueFrom").or(variable.get("value")).map_or_default(value_text);
     let digest = files::sha256_hex(variable_value.as_bytes());
     (format!("env {}", value_text(&variable["name"])), format!("sha256:{}", &digest[..12]))
 }
@@ -140,7 +139,7 @@ pub(super) fn split_cluster_configuration(cluster: &Value) -> (Settings, Setting
         .filter(|(path, _)| !IGNORED_PATHS.iter().any(|part| path.contains(part)))
         .partition(|(path, _)| KEYS_ON_NODES.contains(&path.split('.').next().unwrap_or_default()));
     for path in ["apiServer", "controllerManager", "scheduler", "etcd/local"] {
-        let settings = cluster.pointer(&format!("/{path}")).map(component_settings).unwrap_or_default();
+        let settings = cluster.pointer(&format!("/{path}")).map_or_default(component_settings);
         let prefix = path.replace('/', ".");
         node_settings.extend(settings.into_iter().map(|(name, value)| (format!("{prefix} {name}"), value)));
     }

@@ -10,7 +10,7 @@ fn settings(provider: EncryptionProvider, key_generation: u32) -> Encryption {
 
 /// Returns each step of an uninterrupted rotation.
 fn steps(from: Option<Encryption>, to: Option<Encryption>) -> Vec<String> {
-    let mut keyring = from.map(|from| Keyring::generate(from).unwrap()).unwrap_or_default();
+    let mut keyring = from.map_or_default(|from| Keyring::generate(from).unwrap());
     let mut steps = Vec::new();
     while let Some(Step::Add(next) | Step::Promote(next) | Step::Prune(next)) =
         next_step(&[keyring], to).unwrap()

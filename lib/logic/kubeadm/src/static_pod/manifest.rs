@@ -20,10 +20,7 @@ impl Manifest {
         let container =
             items(&document["spec"]["containers"]).iter().find(|container| container["name"] == pod.name());
         let container = container.cloned().unwrap_or_default();
-        Self {
-            container,
-            volumes: document.pointer_mut("/spec/volumes").map(Value::take).unwrap_or_default(),
-        }
+        Self { container, volumes: document.pointer_mut("/spec/volumes").map_or_default(Value::take) }
     }
 
     /// Returns the container's image.

@@ -160,7 +160,7 @@ impl Catalog {
         let name = Self::table_name(topic);
         let uuid = uuid::Uuid::new_v4().to_string();
         let directory = self.backend.directory_name(&self.namespace, &name, &uuid);
-        let location = self.location.as_ref().map(|root| format!("{root}/{directory}")).unwrap_or_default();
+        let location = self.location.as_ref().map_or_default(|root| format!("{root}/{directory}"));
         let (schema, spec) = definition.initial_layout()?;
         let mut metadata = TableMetadata::new(uuid, location, schema, spec, now_ms());
         metadata.properties.insert(super::table::TOPIC_PROPERTY.to_owned(), topic.to_owned());

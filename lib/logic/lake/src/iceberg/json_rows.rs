@@ -32,9 +32,8 @@ impl Table {
     pub fn for_each_row(&self, range: Option<&RowRange>, mut on_row: impl FnMut(&[u8])) -> Result<()> {
         let (fields, mut row) = (self.readable_schema()?.fields, Vec::new());
         let index = range.and_then(|range| fields.iter().position(|field| field.name == range.column));
-        let [after, until] = range
-            .map(|range| range.bounds.each_ref().map(|text| to_literal(text.as_ref()?)))
-            .unwrap_or_default();
+        let [after, until] =
+            range.map_or_default(|range| range.bounds.each_ref().map(|text| to_literal(text.as_ref()?)));
         let is_outside = |lower: &Literal, upper: &Literal| {
             after.as_ref().is_some_and(|after| upper <= after)
                 || until.as_ref().is_some_and(|until| lower > until)
@@ -58,8 +57,7 @@ impl Table {
                 .collect::<Result<Vec<_>>>()?;
             let excluded = index
                 .and_then(|index| columns[index])
-                .map(|column| reader.excluded_groups(column, is_outside))
-                .unwrap_or_default();
+                .map_or_default(|column| reader.excluded_groups(column, is_outside));
             let write_row = |position, cells: &mut [Cell<'static>]| {
                 let value = index.and_then(|index| match &cells[index] {
                     Cell::Int(number) => Some(Literal::Long(*number)),

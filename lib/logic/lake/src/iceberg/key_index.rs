@@ -108,7 +108,7 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         let columns = self.fields.iter().map(|field| reader.column(field, self.table.metadata()));
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let is_excluded = |lower: &Literal, upper: &Literal| !self.has_key_between(Some(lower), Some(upper));
-        let excluded = columns[0].map(|first| reader.excluded_groups(first, is_excluded)).unwrap_or_default();
+        let excluded = columns[0].map_or_default(|first| reader.excluded_groups(first, is_excluded));
         let (mut matches, mut values) = (Vec::new(), Vec::new());
         reader.for_each_row(
             &columns,

@@ -146,7 +146,7 @@ impl Table {
             // The table was rolled forward again.
             values.retain(|key, _| !key.starts_with(LOST_PREFIX));
         }
-        let replaced_fields = base.map(|base| replaced_since(metadata, base)).unwrap_or_default();
+        let replaced_fields = base.map_or_default(|base| replaced_since(metadata, base));
         Ok(State { values, rollback: Some(Rollback { sequence_number, replaced_fields }) })
     }
 

@@ -259,7 +259,7 @@ mod tests {
         for round in 0..50 {
             let name = format!("_log/{round}");
             let outcomes = std::thread::scope(|scope| {
-                let threads = [b'a', b'b', b'c', b'd'].map(|byte| {
+                let threads = b"abcd".map(|byte| {
                     let (store, name) = (&store, &name);
                     scope.spawn(move || (byte, store.create(name, &[byte; 1000]).unwrap()))
                 });

@@ -58,7 +58,7 @@ pub(super) fn check(
             0o644,
         ));
     }
-    let file = zones.last().map(|zone| zone_file(zone)).unwrap_or_default();
+    let file = zones.last().map_or_default(|zone| zone_file(zone));
     super::report_open_ports(
         report,
         is_up_to_date,

@@ -66,8 +66,7 @@ impl HostFirewall {
             }
             let services = network.service_cidr.into_iter().chain(network.service_cidr6);
             firewall.service_addresses.extend(services.map(|cidr| cidr.to_string()));
-            let pool =
-                platform.built_in_addon("metallb").map(|addon| addon.value("addresses")).unwrap_or_default();
+            let pool = platform.built_in_addon("metallb").map_or_default(|addon| addon.value("addresses"));
             firewall.service_addresses.extend(
                 pool.as_array().into_iter().flatten().filter_map(|range| range.as_str().map(str::to_owned)),
             );

@@ -70,7 +70,7 @@ fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family)
     let mut block_text = BLOCK_START.to_owned();
     for rule in rules {
         let Some(sources) = rule.sources(family) else { continue };
-        let port = rule.port_range(":").map(|range| format!(" --dport {range}")).unwrap_or_default();
+        let port = rule.port_range(":").map_or_default(|range| format!(" --dport {range}"));
         let proto = match rule.protocol {
             super::ports::Protocol::Other(number, _) => number.to_string(),
             proto => proto.name().to_owned(),

@@ -96,7 +96,7 @@ impl PackageManager {
         self.staging_options = sources::stage(directory, self.is_apt).map_err(|error| {
             FailureReason::unavailable(DISK_FULL, format!("{}: {error}", directory.display()))
         })?;
-        self.environment = platform.map(|it| sources::proxy_variables(it, directory)).unwrap_or_default();
+        self.environment = platform.map_or_default(|it| sources::proxy_variables(it, directory));
         Ok(self)
     }
 

@@ -52,7 +52,7 @@ impl Store {
             let has_hash_tag = tags.contains_key(HASH_TAG);
             // The tags of this and earlier documents may name any tool.
             let desired_tags =
-                resource.object.as_ref().map(|desired| parse_tags(&desired["tags"])).unwrap_or_default();
+                resource.object.as_ref().map_or_default(|desired| parse_tags(&desired["tags"]));
             let managed_tag_keys = dropped_tags(&tags, &Tags::new());
             tags.retain(|key, value| desired_tags.get(key) != Some(value) && !managed_tag_keys.contains(key));
             let unknown_owner = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());

@@ -263,7 +263,7 @@ fn parse_constraint(keys: &mut MappingReader, name: Option<&str>) -> ValueConstr
         forbidden_items: keys.optional_or("without", Vec::new(), string_or_list),
         remedy_value: keys.optional("set", Field::text),
         default_value: keys.optional("default", Field::text),
-        scale: name.map(Scale::for_key).unwrap_or_default(),
+        scale: name.map_or_default(Scale::for_key),
     }
 }
 

@@ -270,7 +270,7 @@ impl Cluster {
                     call.words[..2] != ["balancer", "apply"] || host.files.contains_key(CA),
                     "haproxy lacks the CA"
                 );
-                let view = call.platform.map(|platform| view_of(name, platform)).unwrap_or_default();
+                let view = call.platform.map_or_default(|platform| view_of(name, platform));
                 call.converge(
                     !host.applied.contains(*name) || host.views.get(*name) != Some(&view),
                     name,
@@ -319,7 +319,7 @@ impl Cluster {
                 1,
                 &[json!({"record": "vip", "vip": "192.0.2.100", "local": false, "holders": []})],
             ),
-            ["rm", .., path] => host.files.remove(*path).map(|_| Response::default()).unwrap_or_default(),
+            ["rm", .., path] => host.files.remove(*path).map_or_default(|_| Response::default()),
             [
                 "kubeadm-join" | "kubeadm-upgrade" | "sources" | "cluster-verify" | "cert-expiry"
                 | "spread-dns" | "manifest" | "addon" | "systemctl" | "node-replace" | "reset"
@@ -448,7 +448,7 @@ impl Cluster {
             ["yaml", "values"].iter().any(|kind| path.ends_with(&format!("/addons/{name}.{kind}")))
         };
         let files = &self.hosts[call.host].files;
-        let content = files.keys().find(is_its_file).map(|path| files[path].clone()).unwrap_or_default();
+        let content = files.keys().find(is_its_file).map_or_default(|path| files[path].clone());
         let wanted = (action == "install").then_some((namespace, content));
         call.converge(self.addons.get(&name) != wanted.as_ref(), &name.clone(), || {
             let former = self.addons.remove(&name);

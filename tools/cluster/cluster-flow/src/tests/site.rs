@@ -101,7 +101,7 @@ impl Site {
     }
 
     fn ssh_fan(&mut self, words: &[&str]) -> Response {
-        let stdin = option(words, "--stdin").map(read).unwrap_or_default();
+        let stdin = option(words, "--stdin").map_or_default(read);
         let (mut records, mut status, mut disrupted) = (Vec::new(), 0, Vec::new());
         for line in read(option(words, "--hosts").unwrap()).lines() {
             let host = line.split("\"name\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
@@ -248,7 +248,7 @@ impl Site {
     pub(super) fn advance_roll(&mut self, words: &[&str]) -> Option<u8> {
         let (options, step) = words.split_at(words.iter().position(|word| *word == "--").unwrap());
         let (name, stdin) =
-            (option(options, "--name").unwrap(), option(options, "--stdin").map(read).unwrap_or_default());
+            (option(options, "--name").unwrap(), option(options, "--stdin").map_or_default(read));
         let run = |site: &mut Self, host: &str, line: &[&str]| {
             let program = format!("{}/{}", option(options, "--commands").unwrap(), line[0]);
             site.command(host, &[&[program.as_str()], &line[1..]].concat(), &stdin).status

@@ -319,7 +319,7 @@ impl PodIndex {
             _ => return None,
         };
         let (pod_name, namespace) = (&pod.metadata.name, &pod.metadata.namespace);
-        let reason = last_end.map(|end| format!(", last with {}", end.reason)).unwrap_or_default();
+        let reason = last_end.map_or_default(|end| format!(", last with {}", end.reason));
         let state = if symptom == Symptom::Restarted { "runs again" } else { "is in a crash loop" };
         let why =
             format!("it {state}: {name} of the pod {pod_name} has restarted {restart_count} times{reason}");

@@ -49,7 +49,7 @@ fn check_quorum(survey: &Survey) -> Finding {
     };
     let mut finding = finding(CLUSTER_TARGET, "quorum", status, severity, reason);
     finding.current = Some(format!("{} of {} voters answer", quorum.alive, quorum.voters));
-    finding.want = Some(format!("at least {}", quorum.majority())).filter(|_| quorum.voters > 0);
+    finding.want = (quorum.voters > 0).then(|| format!("at least {}", quorum.majority()));
     if status == Status::Fail && quorum.voters > 0 {
         finding.fix =
             Some("start the members that do not answer; if they are lost for good, restore a backup".into());

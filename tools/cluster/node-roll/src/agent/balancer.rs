@@ -113,7 +113,7 @@ fn vrrp_state(vips: &[IpAddr]) -> Vrrp {
 fn keepalived_unit() -> Unit {
     let output =
         run_system_program("systemctl", &["show", "--property=ActiveState,UnitFileState", "keepalived"]);
-    let text = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    let text = output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned());
     let has_line = |expected: &str| text.lines().any(|line| line == expected);
     Unit { is_active: has_line("ActiveState=active"), is_enabled: has_line("UnitFileState=enabled") }
 }

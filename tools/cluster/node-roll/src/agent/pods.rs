@@ -53,7 +53,7 @@ impl Pods<'_> {
     /// Returns the UIDs of the pods that match the selector, on one node or on all.
     fn select(&self, selector: Option<&str>, node: Option<&str>) -> Result<Option<HashSet<String>>> {
         let Some(selector) = selector else { return Ok(None) };
-        let on_node = node.map(|node| format!("&fieldSelector=spec.nodeName%3D{node}")).unwrap_or_default();
+        let on_node = node.map_or_default(|node| format!("&fieldSelector=spec.nodeName%3D{node}"));
         let pods: Vec<Pod> = self.api.list(PODS, &(label_query(selector) + &on_node), self.deadline)?;
         Ok(Some(pods.into_iter().map(|pod| pod.metadata.uid).collect()))
     }
@@ -129,8 +129,7 @@ impl Pods<'_> {
                 .status
                 .container_statuses
                 .first()
-                .map(|status| status.container_id.clone())
-                .unwrap_or_default(),
+                .map_or_default(|status| status.container_id.clone()),
         };
         let replicas =
             pods.iter().filter(|pod| WorkloadId::from_pod(pod).as_ref() == Some(&id)).map(replica).collect();

@@ -37,7 +37,7 @@ impl Turn<'_> {
             } else {
                 &output.stderr
             });
-            let detail = text.trim_end().lines().last().map(|line| format!(": {line}")).unwrap_or_default();
+            let detail = text.trim_end().lines().last().map_or_default(|line| format!(": {line}"));
             let message = format!("after {}, maintenance.check {outcome}{detail}", self.name);
             Err(Failure::new(Kind::Refused, CHECK_FAILED, message)
                 .or_hint("run again when it passes, or end the roll with `node-roll abort`"))

@@ -96,8 +96,7 @@ fn read_node(entry: &mut tar::Entry<impl Read>, work_dir: &Path) -> io::Result<N
             let mut attributes = entry.pax_extensions()?.into_iter().flatten().flatten();
             let capabilities =
                 attributes.find(|attribute| attribute.key() == Ok("SCHILY.xattr.security.capability"));
-            let capabilities =
-                capabilities.map(|attribute| attribute.value_bytes().to_owned()).unwrap_or_default();
+            let capabilities = capabilities.map_or_default(|attribute| attribute.value_bytes().to_owned());
             let (mut file, path) = tempfile::NamedTempFile::new_in(work_dir)?.keep()?;
             let size = io::copy(entry, &mut file)?;
             if size != entry.size() {

@@ -44,8 +44,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
         let finding = &vuln.finding;
         let severity = severity_label(finding.severity);
         let id = package_number.to_string();
-        let package =
-            ids_by_purl.get(vuln.package.purl.as_str()).map(ToString::to_string).unwrap_or_default();
+        let package = ids_by_purl.get(vuln.package.purl.as_str()).map_or_default(ToString::to_string);
         vulnerabilities.insert(
             id.clone(),
             json!({

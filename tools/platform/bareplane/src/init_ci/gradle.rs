@@ -37,7 +37,7 @@ fn script(directory: &Path, name: &str) -> Option<PathBuf> {
 
 /// Returns the text of a script without its comment lines.
 fn read_script(directory: &Path, name: &str) -> String {
-    let text = script(directory, name).map(|path| sources::read(&path)).unwrap_or_default();
+    let text = script(directory, name).map_or_default(|path| sources::read(&path));
     text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
@@ -239,8 +239,7 @@ fn build(directory: &Path, path: &str, java: u32, packaging: Packaging) -> Build
     let run = |task: Option<&str>| {
         let separator = if path.is_empty() { "" } else { ":" };
         let task = task
-            .map(|task| format!(" {}", quoting::shell_word(&format!("{separator}{path}:{task}"))))
-            .unwrap_or_default();
+            .map_or_default(|task| format!(" {}", quoting::shell_word(&format!("{separator}{path}:{task}"))));
         format!("{gradle} --no-daemon build{task}")
     };
     let base = directory.join("build").display().to_string();

@@ -123,8 +123,7 @@ fn render_pipeline(application: &Application, branch: &str, chart: &Path) -> Str
 
 fn render_dockerfile(application: &Application) -> String {
     let build = &application.build;
-    let version =
-        build.version.as_ref().map(|version| format!("ARG PROJECT_VERSION={version}\n")).unwrap_or_default();
+    let version = build.version.as_ref().map_or_default(|version| format!("ARG PROJECT_VERSION={version}\n"));
     let arguments: Vec<_> = build.java_arguments.iter().map(|argument| format!("\"{argument}\"")).collect();
     // An application that writes to a relative path, such as a log or an embedded database, needs a directory for that.
     format!(
@@ -138,11 +137,7 @@ fn render_dockerfile(application: &Application) -> String {
 }
 
 fn render_chart(application: &Application, runtime: &Runtime) -> [(&'static Path, String); 3] {
-    let env = runtime
-        .port_variable
-        .as_ref()
-        .map(|name| format!("{name}: \"{}\"", runtime.port))
-        .unwrap_or_default();
+    let env = runtime.port_variable.as_ref().map_or_default(|name| format!("{name}: \"{}\"", runtime.port));
     let writable: Vec<_> = runtime.writable_directories.iter().map(|path| yaml_string(path)).collect();
     let values = fill_names(VALUES, application)
         .replace("@port@", &runtime.port.to_string())

@@ -108,7 +108,7 @@ fn without_base_directory(path: &str) -> String {
 
 fn add_plugins<'a>(plugins: &mut Plugins, nodes: impl Iterator<Item = Node<'a, 'a>>) {
     for plugin in nodes {
-        let name = xml::children(plugin, "artifactId").next().map(setting).unwrap_or_default().1;
+        let name = xml::children(plugin, "artifactId").next().map_or_default(setting).1;
         let settings = plugins.entry(name).or_default();
         for (name, value) in plugin.descendants().filter(Node::is_element).map(setting) {
             settings.entry(name).or_default().push(value);
@@ -226,7 +226,7 @@ impl Module {
         } else {
             self.plugin_setting(SPRING_BOOT, "classifier")
         };
-        let suffix = classifier.map(|classifier| format!("-{classifier}")).unwrap_or_default();
+        let suffix = classifier.map_or_default(|classifier| format!("-{classifier}"));
         format!("{name}{suffix}.${{project.packaging}}")
     }
 }

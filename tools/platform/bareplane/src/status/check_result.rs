@@ -168,7 +168,7 @@ impl CheckResult {
         for finding in listed {
             let identity = ["check", "target", "file", "want"]
                 .map(|name| field(finding, name).unwrap_or_else(|| "null".to_owned()));
-            let fix = field(finding, "fix").map(|fix| format!("\nfix: {fix}")).unwrap_or_default();
+            let fix = field(finding, "fix").map_or_default(|fix| format!("\nfix: {fix}"));
             notices.push(notice(
                 &identity.join(" "),
                 &identity[1],

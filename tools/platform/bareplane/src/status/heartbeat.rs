@@ -149,7 +149,7 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
         _ = fs::write(&seen, id);
     }
     let pause = pause().filter(|pause| *pause > MAX_PAUSE)?;
-    let cause = newest.err().map(|error| format!("; {error}")).unwrap_or_default();
+    let cause = newest.err().map_or_default(|error| format!("; {error}"));
     Some(Outage::NoHeartbeat(format!(
         "no heartbeat has passed through Zabbix for {} minutes{cause}",
         pause.as_secs() / 60

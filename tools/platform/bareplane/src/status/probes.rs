@@ -326,7 +326,7 @@ fn run_command(mut argv: Vec<OsString>, input: Vec<u8>, timeout: Duration) -> Pr
     match output {
         Ok(output) => output.into(),
         Err(error) => {
-            let hint = error.hint_text().map(|hint| format!("; {hint}")).unwrap_or_default();
+            let hint = error.hint_text().map_or_default(|hint| format!("; {hint}"));
             Probe::failed(format!("{error}{hint}"))
         }
     }

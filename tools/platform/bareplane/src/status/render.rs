@@ -69,7 +69,7 @@ pub(super) fn advice_and_command(finding: &Finding) -> (&str, &str) {
 }
 
 pub(super) fn description(finding: &Finding) -> String {
-    let current = finding.current.as_ref().map(|current| format!(" (found: {current})")).unwrap_or_default();
+    let current = finding.current.as_ref().map_or_default(|current| format!(" (found: {current})"));
     format!("{}{current}", finding.why)
 }
 

@@ -86,7 +86,7 @@ impl Report {
     /// Adds the problems that another command has found. `next` gives the command for a finding.
     pub(super) fn adopt(&mut self, findings: Vec<Finding>, next: impl Fn(&Finding) -> String) {
         for finding in findings.into_iter().filter(|finding| rank(finding.status) < rank(Status::Pass)) {
-            let advice = finding.fix.as_ref().map(|fix| format!("{fix}; ")).unwrap_or_default();
+            let advice = finding.fix.as_ref().map_or_default(|fix| format!("{fix}; "));
             self.findings.push(Finding { fix: Some(format!("{advice}`{}`", next(&finding))), ..finding });
         }
     }
@@ -128,7 +128,7 @@ impl Survey<'_> {
         let name =
             self.platform.host(host).or_else(fallback).or(self.platform.hosts.first()).map(|host| &host.name);
         let entry = self.platform.host_entries().find(|entry| Some(&entry.name) == name);
-        entry.map(|entry| self.args.remote.ssh_line(&entry, command)).unwrap_or_default()
+        entry.map_or_default(|entry| self.args.remote.ssh_line(&entry, command))
     }
 
     /// Returns the command that may give a check the chance to run.

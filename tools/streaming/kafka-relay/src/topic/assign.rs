@@ -76,7 +76,7 @@ impl Relay<'_, '_> {
     pub(super) fn assign_new_partitions(&mut self) -> Result<()> {
         // A failed metadata request is ignored: the next interval retries it.
         let topic = self.cluster.topic(self.topic).ok();
-        let partition_ids = topic.map(|topic| topic.topic_partitions()).unwrap_or_default();
+        let partition_ids = topic.map_or_default(|topic| topic.topic_partitions());
         if partition_ids.len() <= self.partitions.len() {
             return Ok(());
         }

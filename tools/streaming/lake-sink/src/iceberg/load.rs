@@ -391,8 +391,7 @@ impl<'a> IcebergLoader<'a> {
                 file: state
                     .writer
                     .as_ref()
-                    .map(|writer| writer.target.table.table().display_path(&file.file_path))
-                    .unwrap_or_default(),
+                    .map_or_default(|writer| writer.target.table.table().display_path(&file.file_path)),
                 rows: file.record_count,
                 bytes: file.file_size_in_bytes,
                 topic: state.name.clone(),

@@ -61,7 +61,7 @@ impl TableTarget {
             .legacy_truncate()
             .and_then(|json| serde_json::from_str::<serde_json::Value>(json).ok());
         let position = legacy.and_then(|json| json["position"].as_str()?.parse::<Position>().ok());
-        Ok(position.filter(Position::has_offset).as_ref().map(State::after_truncate).unwrap_or_default())
+        Ok(position.filter(Position::has_offset).as_ref().map_or_default(State::after_truncate))
     }
 
     /// Whether the table may have a row that is later than a truncate, but lacks the version that would tell.

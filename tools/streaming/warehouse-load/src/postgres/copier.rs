@@ -138,7 +138,7 @@ impl<'a> RowCopier<'a> {
     /// Adds or widens the columns that a row needs, if the source declares types. Returns whether it did.
     fn fit_table(&mut self, row: &[u8]) -> cli::Result<bool> {
         // The fields of a change record must not become columns.
-        let types = self.decoder.as_ref().map(Decoder::column_types).unwrap_or_default();
+        let types = self.decoder.as_ref().map_or_default(Decoder::column_types);
         if self.follower.declared.is_none() && types.is_empty() || message::change::read(row).is_some() {
             return Ok(false);
         }
@@ -290,7 +290,7 @@ impl<'a> RowCopier<'a> {
 
     pub(super) fn finish(mut self) -> cli::Result<CopySummary> {
         self.finish_copy()?;
-        let skipped_fields = self.encoder.as_ref().map(RowEncoder::skipped_fields).unwrap_or_default();
+        let skipped_fields = self.encoder.as_ref().map_or_default(RowEncoder::skipped_fields);
         if let Some(encoder) = &mut self.encoder {
             self.follower.substitutions.append(&mut encoder.substitutions);
         }
@@ -311,7 +311,7 @@ impl<'a> RowCopier<'a> {
         let context = match &position {
             Some((line, column)) => {
                 let line = self.line_map.input_line(self.copied_rows + line);
-                let column = column.as_ref().map(|name| format!(": {name}")).unwrap_or_default();
+                let column = column.as_ref().map_or_default(|name| format!(": {name}"));
                 format!("{}: line {line}{column}", self.context)
             }
             None => self.context.clone(),

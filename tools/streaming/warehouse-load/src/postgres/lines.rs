@@ -142,7 +142,7 @@ impl Remainder {
         if should_apply {
             let context = format!("loading {} into {}", identity.source, loader.table_name());
             let (load, is_complete) = loader.merge_rows(&context, summary)?;
-            total = Some(load).filter(|_| is_complete).ok_or(Failure::CountsDiffer)?;
+            total = is_complete.then_some(load).ok_or(Failure::CountsDiffer)?;
         }
         self.file.rewind().context(Self::CONTEXT)?;
         let mut changes = change_loader(loader, identity, should_apply)?;

@@ -63,7 +63,7 @@ pub(crate) type ReadRows<'f> =
     dyn FnMut(&mut dyn FnMut(&Line) -> Result<(), Failure>) -> Result<String, Failure> + 'f;
 
 fn parse_counts<const N: usize>(rows: &[Vec<Option<String>>]) -> [u64; N] {
-    let row = rows.first().map(Vec::as_slice).unwrap_or_default();
+    let row = rows.first().map_or_default(Vec::as_slice);
     std::array::from_fn(|index| {
         row.get(index).and_then(Option::as_ref).and_then(|text| text.parse().ok()).unwrap_or_default()
     })
@@ -254,7 +254,7 @@ impl Loader<'_> {
         };
         let (rows, rejected, statements) = match content {
             Content::Rows(CopySummary { rows, rejected, sql, is_staged, .. }) => {
-                (rows, rejected, sql.map(|sql| sql.plan(is_staged)).unwrap_or_default())
+                (rows, rejected, sql.map_or_default(|sql| sql.plan(is_staged)))
             }
             Content::Changes(load, statements) => (load.rows, load.rejected, statements),
         };

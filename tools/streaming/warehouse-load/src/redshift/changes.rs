@@ -257,7 +257,7 @@ impl Database for ChangeDatabase<'_> {
     }
 
     fn reject(&mut self, number: u64, _: &[u8], _: u64, error: RowError) -> cli::Result<()> {
-        let field = error.field.map(|field| format!(": {field}")).unwrap_or_default();
+        let field = error.field.map_or_default(|field| format!(": {field}"));
         Err(Error::invalid(format!("{}: line {number}{field}", self.layout.context), error.message))
     }
 }

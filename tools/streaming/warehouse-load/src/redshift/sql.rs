@@ -177,7 +177,7 @@ impl Statements {
 
     /// Selects the table's loads from the ledger: all of them, or only `id`.
     pub(crate) fn select_ledger_entries(&self, id: Option<&str>) -> String {
-        let id_filter = id.map(|id| format!(" AND \"load_id\" = {}", literal(id))).unwrap_or_default();
+        let id_filter = id.map_or_default(|id| format!(" AND \"load_id\" = {}", literal(id)));
         let version = if self.has_version_column { quote_identifier(VERSION_COLUMN) } else { "1".to_owned() };
         format!(
             "SELECT \"load_id\", \"sha256\", \"rows\", \"inserted\", \"updated\", \"superseded\", {version}, \"unchanged\" FROM {} \

@@ -85,9 +85,7 @@ fn vrrp_nodes(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<VrrpN
     let node = |((file, instance), name): (&RouterMember, String)| {
         let host = HostInfo {
             ports: matching_haproxy_config(file, parsed_files).and_then(servers::listen_ports),
-            api_ports: matching_haproxy_config(file, parsed_files)
-                .map(servers::api_ports)
-                .unwrap_or_default(),
+            api_ports: matching_haproxy_config(file, parsed_files).map_or_default(servers::api_ports),
             addresses: virtual_addresses(members).chain(instance.source_address()).collect(),
         };
         VrrpNode::new(&name, instance, &host, parsed_files)

@@ -23,7 +23,7 @@ fn summary(predictions: &[Prediction], case: &str) -> String {
     let effect = prediction.fate.as_ref().unwrap();
     let names = |names: &Option<Vec<String>>| names.as_ref().map_or("?".into(), |names| names.join("+"));
     let time = |ms: Option<u32>| ms.map_or("-".into(), |ms| ms.to_string());
-    let (min, max) = (time(Some(prediction.min_ms).filter(|_| !prediction.unknown)), time(prediction.max_ms));
+    let (min, max) = (time((!prediction.unknown).then_some(prediction.min_ms)), time(prediction.max_ms));
     format!("{}>{} {min}..{max}", names(&effect.holders_before), names(&effect.holders_after))
 }
 

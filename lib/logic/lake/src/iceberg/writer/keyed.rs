@@ -303,8 +303,7 @@ impl TableWriter {
     pub fn write(&mut self, writes: Vec<KeyWrite>) -> Result<()> {
         let mut states = Vec::with_capacity(writes.len());
         for KeyWrite { key, version, row, base } in writes {
-            let (base_key, omitted) =
-                base.map(|(key, names)| (key, self.positions(&names))).unwrap_or_default();
+            let (base_key, omitted) = base.map_or_default(|(key, names)| (key, self.positions(&names)));
             let cells = row.map(|row| self.parse_cells(row.as_bytes(), &omitted)).transpose();
             let cells = cells.map_err(|InvalidRow { field, reason }| {
                 unsupported(format!("{}: {reason}", field.unwrap_or_default()))

@@ -214,7 +214,7 @@ fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u
     };
     if let Some(version) = addon.version.as_ref().filter(|_| addon.chart.is_some()) {
         let metadata = run.try_local(&["helm", "show", "chart", &file])?.text;
-        let found = &yaml::parse(&metadata).map(|tree| tree.value.to_json()).unwrap_or_default()["version"];
+        let found = &yaml::parse(&metadata).map_or_default(|tree| tree.value.to_json())["version"];
         let found = found.as_str().map_or_else(|| found.to_string(), str::to_owned);
         if version.trim_start_matches('v') != found.trim_start_matches('v') {
             return Ok(Err(format!("add-on {name}: the chart does not have the version {version}")));

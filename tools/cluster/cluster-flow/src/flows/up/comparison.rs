@@ -35,7 +35,7 @@ impl Comparison {
             run.is_running() && (up.selects(&Upgrade) || up.selects(&Runtime) || up.selects(&Reconfigure));
         let status = if may_roll && run.may_have_unfinished_roll() { run.unfinished_roll("")? } else { None };
         let (unfinished_roll, out_of_service) =
-            status.map(|status| (status.name, status.out_of_service)).unwrap_or_default();
+            status.map_or_default(|status| (status.name, status.out_of_service));
         Ok(Some(Self { unfinished_roll, out_of_service }))
     }
 }

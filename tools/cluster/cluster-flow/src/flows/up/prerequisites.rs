@@ -83,8 +83,7 @@ pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> 
             commands.push(Commands::default().on_nodes(&["repo-setup"]));
         }
         let needed = commands.iter().flat_map(|commands| &commands.remote);
-        let words = needed
-            .map(|(role, name)| role.map(|role| format!("{}:", role.name())).unwrap_or_default() + name);
+        let words = needed.map(|(role, name)| role.map_or_default(|role| format!("{}:", role.name())) + name);
         Remote::host_script("commands").args([&dir, "{roles}"]).args(words)
     } else {
         let present: Vec<_> =

@@ -255,14 +255,12 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
         (true, false) => "{roles}",
         (true, true) => "{roles},monitored",
     };
-    let setup = nodes
-        .filter(|_| up.selects(&Repositories))
-        .map(|nodes| up.sources.repository_args(nodes))
-        .unwrap_or_default();
+    let setup =
+        nodes.filter(|_| up.selects(&Repositories)).map_or_default(|nodes| up.sources.repository_args(nodes));
     if roles.is_empty() && setup.is_empty() {
         return Ok(Vec::new());
     }
-    let containerd = nodes.map(|_| up.sources.containerd(run)).unwrap_or_default();
+    let containerd = nodes.map_or_default(|_| up.sources.containerd(run));
     let command = Remote::node_step("sources", Verb::Plan)
         .using(if setup.is_empty() { &[] } else { &["repo-setup"] })
         .args(["{name}", roles, "{kubernetes}", &containerd])

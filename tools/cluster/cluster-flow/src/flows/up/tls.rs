@@ -48,7 +48,7 @@ impl Identity {
         if let Ok(address) = host.parse() {
             return self.chain.leaf().ip_addresses.contains(&address);
         }
-        let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}")).unwrap_or_default();
+        let wildcard = host.split_once('.').map_or_default(|(_, domain)| format!("*.{domain}"));
         self.chain
             .leaf()
             .dns_names

@@ -107,8 +107,7 @@ impl Settings {
             stats_socket: platform
                 .load_balancing
                 .as_ref()
-                .map(|balancing| balancing.stats_socket.clone())
-                .unwrap_or_default(),
+                .map_or_default(|balancing| balancing.stats_socket.clone()),
             backup_dir: platform
                 .cluster
                 .backup
@@ -116,7 +115,7 @@ impl Settings {
                 .map_or("/var/backups/bareplane", |backup| &backup.dir)
                 .to_owned(),
             vips: platform.network.vips.iter().map(ToString::to_string).collect(),
-            urls: platform.monitoring.as_ref().map(|monitoring| monitoring.urls.clone()).unwrap_or_default(),
+            urls: platform.monitoring.as_ref().map_or_default(|monitoring| monitoring.urls.clone()),
             // Only the operator has a login with which to search the logs.
             log_servers: if is_timer && platform.logging.is_some() {
                 platform.endpoints.elasticsearch.clone()

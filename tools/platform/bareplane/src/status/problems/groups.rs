@@ -164,8 +164,7 @@ impl Group<'_> {
             namespace: namespaces
                 .first()
                 .filter(|_| namespaces.len() == 1)
-                .map(|name| (*name).to_owned())
-                .unwrap_or_default(),
+                .map_or_default(|name| (*name).to_owned()),
             is_urgent: self.is_urgent,
             delay: period(runs),
         }
