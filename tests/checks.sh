@@ -31,12 +31,13 @@ install_or_skip() {
   # Run it again to set its variable, which the subshell could not do.
   "${@:2}"
 }
-need_python_linters() { need_wheel RUFF ruff==0.17.8 ruff && need_wheel MYPY mypy==2.5.0 mypy; }
+need_shellcheck() { need shellcheck=shellcheck && need_python; }
+need_python_linters() { need_wheel RUFF ruff==0.17.9 ruff && need_wheel MYPY mypy==2.5.0 mypy; }
 
 # Runs the linters that need no compiled code.
 lint_scripts() {
   install_or_skip "man pages" need mandoc=mandoc && step "man pages" prints_nothing mandoc -T lint man/*.[1-8]
-  install_or_skip "shell scripts" need shellcheck=shellcheck python3=python3 && step "shell scripts" lint_shell
+  install_or_skip "shell scripts" need_shellcheck && step "shell scripts" lint_shell
   install_or_skip "Python scripts" need_python_linters && step "Python scripts" lint_python
   # New advisories would fail old commits, so only a release checks them (tests/advisories).
   install_or_skip dependencies need_cargo_deny &&
@@ -51,8 +52,8 @@ check_repository() {
   # The build has compiled the fuzz targets, through tests/fuzz-check.
   step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml
   # The check imports every plug-in, and some of them use PyYAML.
-  install_or_skip "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
-  install_or_skip "cases of secrets" need_yaml && step "cases of secrets" python3 -B tests/keys/secret_files.py
+  install_or_skip "conformance plug-ins" need_python && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
+  install_or_skip "cases of secrets" need_python && step "cases of secrets" python3 -B tests/keys/secret_files.py
   step "test runner" python3 -B -m unittest discover -s tests/runner
   step "verdicts of the soaks" python3 -B -m unittest discover -s tests/soak
   return 0

@@ -40,9 +40,17 @@ add_page_section() {
 }
 
 # Programs that any end-to-end test may use without declaring them.
-need_basics() { need jq=jq curl=curl openssl=openssl python3=python3 ip=iproute2 pgrep=procps strace=strace; }
+need_basics() { need jq=jq curl=curl openssl=openssl ip=iproute2 pgrep=procps strace=strace && need_python; }
 
-need_yaml() { python3 -c 'import yaml' 2>/dev/null || apt_install python3 python3-yaml; }
+# The tests' python3: a virtual environment with PyYAML. Its version is the newest for which PyIceberg has a build.
+TEST_PYTHON_VERSION=$(<"$ROOT/.python-version")
+TEST_PYTHON=$CACHE/python-$TEST_PYTHON_VERSION
+[[ :$PATH: == *":$TEST_PYTHON/bin:"* ]] || PATH=$TEST_PYTHON/bin:$PATH
+need_python() {
+  [ -e "$TEST_PYTHON/complete" ] || (uses oracles && install_python) || return 1
+  # The shell may remember the machine's python3.
+  hash -r
+}
 
 # Installs the programs of the load balancer lab.
 need_lab() {

@@ -21,7 +21,7 @@ while [ $# -gt 0 ]; do
   esac
   shift 2
 done
-need python3=python3 jq=jq time=time || die 3 "a component is missing"
+{ need_python && need jq=jq time=time; } || die 3 "a component is missing"
 WORK=$(mktemp -d)
 clean_up() { :; }
 trap 'clean_up; rm -rf "$WORK"' EXIT

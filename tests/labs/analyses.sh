@@ -7,7 +7,7 @@
 
 uses oracles kafka databases nifi spark iceberg guide-steps
 
-need_analyses() { need_yaml && need_kafka && need_databases && need_nifi && need_spark && need_pyiceberg; }
+need_analyses() { need_python && need_kafka && need_databases && need_nifi && need_spark && need_pyiceberg; }
 in_postgres() { postgres_do "$WORK/pg" -At -d "$1" -c 'set role app' -c "$2"; }
 in_billing() { mariadb_do "$WORK/maria" -BN shop -e "$1"; }
 

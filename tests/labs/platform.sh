@@ -18,7 +18,7 @@ PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render zbx-sync zbx-l
   backup-store os-audit os-harden)
 
 need_platform() {
-  need_cluster_hosts && need_zabbix && need_elastic_users && need_registry && need_maven && need_argocd && need_yaml &&
+  need_cluster_hosts && need_zabbix && need_elastic_users && need_registry && need_maven && need_argocd && need_python &&
     need_mail && need_seaweedfs && need age=age &&
     need git=git haproxy=haproxy redis-server=redis-server && need_debian_packages zabbix-agent && need_forge COREDNS coredns=1.8.4 &&
     need_forge HELM kubernetes-helm && need_forge TRAEFIK traefik=3.7.1 &&

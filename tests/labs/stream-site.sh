@@ -5,7 +5,7 @@
 uses cluster kafka databases iceberg guide-steps
 SITE_ADDRESS=10.79.3.250 SITE_JOBS=()
 
-need_stream_site() { need_yaml && need_kafka && need_postgres && need_pyiceberg && need haproxy=haproxy; }
+need_stream_site() { need_python && need_kafka && need_postgres && need_pyiceberg && need haproxy=haproxy; }
 site_job() { job "$@" >>"$WORK/site.log" 2>&1 && SITE_JOBS+=("$JOB"); }
 
 # expose PORT ADDRESS: lets the hosts reach a server on loopback.

@@ -12,8 +12,8 @@ ORACLES_CACHE=$CACHE/oracles
 export npm_config_cache=$ORACLES_CACHE/downloads/npm PIP_NO_CACHE_DIR=1 UV_NO_CACHE=1
 [[ ${MAVEN_OPTS:-} == *maven.repo.local* ]] || export MAVEN_OPTS="${MAVEN_OPTS:-} -Dmaven.repo.local=$ORACLES_CACHE/downloads/maven"
 ORACLES=$ORACLES_CACHE/bin
-# Debian 12's Go is too old for the oracles.
-GO_FORGE=go=1.26.3
+# A machine without a current Go gets conda-forge's, which fetches this toolchain.
+GO_FORGE=go=1.26.3 GO_TOOLCHAIN=go1.27.5
 
 go_is_new_enough() {
   local have want
@@ -25,20 +25,34 @@ go_is_new_enough() {
 need_go() {
   GO=$(command -v go || echo /usr/local/go/bin/go)
   ! go_is_new_enough "$GO" || return 0
-  need_forge GO "$GO_FORGE" && GO=$GO/bin/go
+  need_forge GO "$GO_FORGE" &&
+    GO=$(GOMODCACHE=$ORACLES_CACHE/go GOFLAGS=-modcacherw GOTOOLCHAIN=$GO_TOOLCHAIN "$GO/bin/go" env GOROOT) && GO=$GO/bin/go
 }
 
 # Debian packages the venv module's ensurepip separately.
 need_venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv; }
 
-# install_wheels VENV WHEEL…: installs from PyPI into a new virtual environment. pip installs uv, which installs the
-# rest in a tenth of pip's time. It must trust the machine's CAs as pip does, or it fails behind a company's proxy.
+# Creates TEST_PYTHON, from conda-forge's interpreter if the machine has none of that version.
+install_python() {
+  local interpreter
+  need python3=python3 && mkdir -p "$CACHE" && exec 5>"$TEST_PYTHON.lock" && flock 5 || return 1
+  [ ! -e "$TEST_PYTHON/complete" ] || return 0
+  rm -rf "$TEST_PYTHON"
+  # pyenv offers the version only in the checkout.
+  interpreter=$(cd "$ROOT" && "python$TEST_PYTHON_VERSION" -c 'import sys; print(sys.executable)' 2>/dev/null) ||
+    { need_forge FORGE_PYTHON "python=$TEST_PYTHON_VERSION" && interpreter=$FORGE_PYTHON/bin/python3; } || return 1
+  WHEEL_PYTHON=$interpreter install_wheels "$TEST_PYTHON" pyyaml==6.0.5 >&2 && touch "$TEST_PYTHON/complete"
+}
+
+# install_wheels VENV WHEEL…: installs from PyPI into a new virtual environment, for the tests' Python or WHEEL_PYTHON.
+# pip installs uv, which installs the rest in a tenth of pip's time. It must trust the machine's CAs as pip does, or it
+# fails behind a company's proxy.
 install_wheels() {
-  local uv=$ORACLES_CACHE/uv==0.12.21
-  mkdir -p "$ORACLES_CACHE"
+  local uv=$ORACLES_CACHE/uv==0.14.1
+  { [ -n "${WHEEL_PYTHON:-}" ] || need_python; } && mkdir -p "$ORACLES_CACHE" || return 1
   # Lock, because oracles and linters may be installed concurrently.
   { flock 7 && { [ -x "$uv/bin/uv" ] || { need_venv && python3 -m venv "$uv" && "$uv/bin/pip" install -q "${uv##*/}"; }; }; } 7>"$ORACLES_CACHE/.uv" || return 1
-  "$uv/bin/uv" venv -q --clear --python "$(command -v python3)" "$1" &&
+  "$uv/bin/uv" venv -q --clear --python "${WHEEL_PYTHON:-$TEST_PYTHON/bin/python3}" "$1" &&
     "$uv/bin/uv" pip install -q --system-certs --python "$1/bin/python" "${@:2}"
 }
 
@@ -62,8 +76,8 @@ need_forge() {
   declare -g "$1=$prefix"
   [ ! -e "$prefix/complete" ] || return 0
   mkdir -p "$ORACLES_CACHE"
-  # Lock, because oracles and linters may be installed concurrently.
-  { flock 6 && need_wheel RATTLER py-rattler==0.28.0 rattler; } 6>"$ORACLES_CACHE/.forge" || return 1
+  # Lock, because oracles and linters may be installed concurrently. Any Python will do: it may have to fetch the tests' own.
+  { flock 6 && need python3=python3 && WHEEL_PYTHON=$(type -P python3) need_wheel RATTLER py-rattler==0.30.2 rattler; } 6>"$ORACLES_CACHE/.forge" || return 1
   say "installing ${*:2} from conda-forge into $prefix"
   rm -rf "$prefix"
   { XDG_CACHE_HOME=$ORACLES_CACHE/downloads "$RATTLER" "$ROOT/tests/oracles/forge.py" "$prefix" "${@:2}" && touch "$prefix/complete"; } >&2 || {
@@ -73,10 +87,10 @@ need_forge() {
 }
 
 # Sets ANSIBLE to the bin directory of ansible-core.
-need_ansible() { need_wheel ANSIBLE ansible-core==2.19.4 ansible && ANSIBLE=${ANSIBLE%/python}; }
+need_ansible() { need_wheel ANSIBLE ansible-core==2.22.1 ansible && ANSIBLE=${ANSIBLE%/python}; }
 need_duckdb() { need_wheel DUCKDB duckdb==2.0.1 duckdb; }
 # SQLGlot parses the SQL dialects that have no local server.
-need_sqlglot() { need_wheel SQLGLOT sqlglot==30.30.0 sqlglot; }
+need_sqlglot() { need_wheel SQLGLOT sqlglot==30.42.0 sqlglot; }
 
 # dnf and the programs that build a repository. Sets DNF_MODULES to a directory with dnf's plug-ins, which are unpacked
 # but not installed: some would change every other run of dnf.
@@ -94,7 +108,7 @@ need_net_snmp() { need snmpd=snmpd snmptrap=snmp; }
 need_snmpsim() {
   # snmpsim then runs as the current user; switching users needs root.
   export SNMPSIM_ALLOW_ROOT=true
-  need_wheel SNMPSIM snmpsim==1.2.1 snmpsim && need_wheel SNMP_RECORDINGS snmpsim-data==1.0.1 snmpsim_data &&
+  need_wheel SNMPSIM snmpsim==1.3.0 snmpsim && need_wheel SNMP_RECORDINGS snmpsim-data==1.0.1 snmpsim_data &&
     SNMPSIM=${SNMPSIM%/python}/snmpsim-command-responder &&
     SNMP_RECORDINGS=$(echo "${SNMP_RECORDINGS%/bin/python}"/lib/python3*/site-packages/snmpsim_data/data)
 }
@@ -132,7 +146,7 @@ need_groovy() {
 groovy_do() { java -cp "$GROOVY" groovy.ui.GroovyMain "$@"; }
 
 # check-jsonschema bundles the schema of GitLab's pipeline editor.
-need_gitlab_schema() { need_wheel CHECK_JSONSCHEMA check-jsonschema==0.39.0 check_jsonschema; }
+need_gitlab_schema() { need_wheel CHECK_JSONSCHEMA check-jsonschema==0.40.0 check_jsonschema; }
 
 need_cosign() { need_forge COSIGN cosign=3.0.4 && COSIGN=$COSIGN/bin/cosign; }
 
@@ -189,4 +203,4 @@ need_hardening_scanners() {
 
 need_cargo_deny() { need_forge DENY cargo-deny=0.19.0; }
 
-need_browser() { need chromium=chromium && need_wheel PLAYWRIGHT playwright==1.55.0 playwright; }
+need_browser() { need chromium=chromium && need_wheel PLAYWRIGHT playwright==1.66.1 playwright; }

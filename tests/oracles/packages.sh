@@ -120,8 +120,8 @@ END
 
 # SBOM validators: CycloneDX's JSON Schema and SPDX's rules.
 need_sbom_validators() {
-  need_wheel CYCLONEDX_PYTHON 'cyclonedx-python-lib[json-validation]==11.12.0' cyclonedx &&
-    need_wheel SPDX_PYTHON spdx-tools==0.8.3 spdx_tools && need objcopy=binutils
+  need_wheel CYCLONEDX_PYTHON 'cyclonedx-python-lib[json-validation]==11.14.0' cyclonedx &&
+    need_wheel SPDX_PYTHON spdx-tools==0.8.5 spdx_tools && need objcopy=binutils
 }
 
 # validate_sbom cyclonedx|spdx FILE: prints the validation errors, and fails if there are any.

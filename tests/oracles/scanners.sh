@@ -43,7 +43,7 @@ TRIVY_IMAGE=(image --format json --scanners vuln --offline-scan --skip-db-update
 trivy_scan() { "$TRIVY/bin/trivy" --cache-dir "$1" "${TRIVY_IMAGE[@]}" --input "$2"; }
 
 need_grype() {
-  need unshare=util-linux sqlite3=sqlite3 && need_wheel SCANNERS_PYTHON pip==25.3 pip && need_forge GRYPE grype=0.110.0 &&
+  need unshare=util-linux sqlite3=sqlite3 && need_wheel SCANNERS_PYTHON pip==26.2.1 pip && need_forge GRYPE grype=0.110.0 &&
     # Disable the update checks for the database and for Grype.
     export GRYPE_DB_AUTO_UPDATE=false GRYPE_DB_VALIDATE_AGE=false GRYPE_CHECK_FOR_APP_UPDATE=false
 }

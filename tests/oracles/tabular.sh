@@ -3,6 +3,6 @@
 # of its name to a Python that has the package.
 
 need_pyarrow() { need_wheel PYARROW pyarrow==27.0.0 pyarrow; }
-need_fastavro() { need_wheel FASTAVRO 'fastavro[snappy,zstandard]==1.14.0' fastavro; }
-need_protoc() { need_wheel PROTOC grpcio-tools==1.86.0 grpc_tools; }
-need_serdes() { need_wheel SERDES 'confluent-kafka[avro,protobuf,json,schemaregistry]==2.16.1' confluent_kafka; }
+need_fastavro() { need_wheel FASTAVRO 'fastavro[snappy,zstandard]==1.16.0' fastavro; }
+need_protoc() { need_wheel PROTOC grpcio-tools==1.86.1 grpc_tools; }
+need_serdes() { need_wheel SERDES 'confluent-kafka[avro,protobuf,json,schemaregistry]==2.16.2' confluent_kafka; }

@@ -15,7 +15,7 @@ HELPER_DIRS = ("tests/labs", "tests/servers", "tests/oracles", "tests/standins")
 SHARED_DIRS = ("scripts", "tests/conformance", "tests/demo", "tests/fixtures", "tests/jq", *HELPER_DIRS)
 KEY_TABLES = ROOT / "tests/keys"
 # Every test depends on these.
-COMMON = re.compile(r"tests/kit\.sh|tests/e2e/[^/]+\.sh|scripts/lib/.*|Cargo\.lock|rust-toolchain\.toml|\.cargo/.*")
+COMMON = re.compile(r"tests/kit\.sh|tests/e2e/[^/]+\.sh|scripts/lib/.*|Cargo\.lock|rust-toolchain\.toml|\.python-version|\.cargo/.*")
 # Figures are written down after the tests that measure them, and no test reads them.
 FIGURES = "docs/benchmarks/"
 NAMED_PATH = re.compile(r"\b(?:(?:scripts|tests|tools|docs|man|schemas)/[\w./-]*|README\.md)")

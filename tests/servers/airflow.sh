@@ -8,7 +8,7 @@
 #   airflow_start DIR COMPONENT…  starts these components
 #   airflow_down DIR              stops all components; the directory stays
 
-AIRFLOW_WHEEL=apache-airflow==3.3.2
+AIRFLOW_WHEEL=apache-airflow==3.4.1
 
 need_airflow() {
   local venv=$ORACLES_CACHE/$AIRFLOW_WHEEL+kubernetes

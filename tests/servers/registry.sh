@@ -22,7 +22,7 @@ REGISTRY_USER=ci
 
 need_registry() {
   need docker-registry=docker-registry skopeo=skopeo buildah=buildah htpasswd=apache2-utils openssl=openssl curl=curl jq=jq \
-    python3=python3 busybox=busybox-static
+    busybox=busybox-static && need_python
 }
 
 # Debian has no olareg, so it is built from tests/oracles into the cache.

@@ -12,7 +12,7 @@
 #
 # moto keeps its objects in memory, and honours If-None-Match as Amazon does.
 
-need_moto() { need_wheel MOTO 'moto[server,s3]==5.2.5' moto && BOTO=$MOTO; }
+need_moto() { need_wheel MOTO 'moto[server,s3]==5.2.7' moto && BOTO=$MOTO; }
 
 # s3_wait URL: waits up to 30 seconds for any HTTP response.
 s3_wait() {

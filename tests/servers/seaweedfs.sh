@@ -5,7 +5,7 @@
 #   need_seaweedfs      installs it and boto3 into the cache
 #   seaweedfs_up DIR    starts it with the bucket `lake`; sets S3 to its URL, and the AWS_ variables to match
 
-need_seaweedfs() { need_forge SEAWEEDFS seaweedfs=4.18 && need_wheel BOTO boto3==1.45.9 boto3; }
+need_seaweedfs() { need_forge SEAWEEDFS seaweedfs=4.18 && need_wheel BOTO boto3==1.45.15 boto3; }
 
 seaweedfs_up() {
   local dir=$1/seaweedfs name ports=()

@@ -90,7 +90,7 @@ stop_store() {
   rm -f "$1"
 }
 
-need_mongodb() { need_forge MONGODB mongodb=8.0.23 && need_wheel PYMONGO pymongo==4.20.0 pymongo; }
+need_mongodb() { need_forge MONGODB mongodb=8.0.23 && need_wheel PYMONGO pymongo==4.21.0 pymongo; }
 
 mongodb_up() {
   local dir=$1/mongo url

@@ -11,7 +11,7 @@ import sys
 import threading
 import urllib.parse
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Self
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -90,7 +90,7 @@ class Server(http.server.ThreadingHTTPServer):
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
 
-    def start(self) -> "Server":
+    def start(self) -> Self:
         """Serves in a background thread."""
         threading.Thread(target=self.serve_forever, daemon=True).start()
         return self

@@ -1,12 +1,11 @@
 #!/bin/bash
 # k8s-label and pull-policy pass the conformance suite for mutating commands, and leave files usable by SOPS and Helm.
 # Weight: 0.75
-# Needs: need_registry, need_yaml, need_forge HELM kubernetes-helm, need_forge SOPS go-sops age
+# Needs: need_registry, need_forge HELM kubernetes-helm, need_forge SOPS go-sops age
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 need_forge HELM kubernetes-helm || skip "helm is missing"
 need_forge SOPS go-sops age || skip "sops is missing"
-python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 requires docker-registry skopeo
 PATH=$BAREPLANE_BIN:$HELM/bin:$SOPS/bin:$PATH
 trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT

@@ -2,7 +2,7 @@
 # imagebuilder-render creates each resource once, versions changed content by hash, and undoes changes. The server is an
 # Image Builder stand-in that validates requests against the AWS service model.
 # Weight: 0.5
-# Needs: need_yaml, need_moto
+# Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/amazon.sh
 . "$ROOT/tests/e2e/amazon.sh"

@@ -2,13 +2,12 @@
 # pull-policy and k8s-label agree with a real API server on default pull policies and invalid labels. Edits of real
 # manifests and charts change only the intended lines, and Helm renders the result.
 # Weight: 0.75
-# Needs: need_registry, need_yaml, need_forge HELM kubernetes-helm, need_kubernetes, need etcd=etcd-server
+# Needs: need_registry, need_forge HELM kubernetes-helm, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects registry
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"
 need_forge HELM kubernetes-helm || skip "helm is missing"
-python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 requires docker-registry skopeo
 PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$HELM/bin:$PATH
 API_DIR=$WORK/api API_PORT=26443

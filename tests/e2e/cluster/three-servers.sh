@@ -1,7 +1,7 @@
 #!/bin/bash
 # The examples three-servers.yaml and bgp-peers.yaml build a cluster with an ingress, whose node groups then change and leave.
 # Weight: 1.5
-# Needs: root, need_cluster_hosts, need_yaml, need_forge HELM kubernetes-helm, need_forge TRAEFIK traefik=3.7.1
+# Needs: root, need_cluster_hosts, need_forge HELM kubernetes-helm, need_forge TRAEFIK traefik=3.7.1
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
 uses cluster rejections guide-steps platform/images

@@ -1,10 +1,9 @@
 #!/bin/bash
 # chart-push passes the conformance suites for mutating and for scheduled commands, with real Git.
 # Weight: 0.75
-# Needs: need_yaml, need git=git
+# Needs: need git=git
 . "$(dirname "$0")/../lib.sh"
 requires git
-python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 port=$(free_port)
 export GIT_SERVER=http://127.0.0.1:$port GIT_ROOT=$WORK/repos TOKEN=token-of-the-tests
 mkdir -p "$GIT_ROOT/shop/charts.git"

@@ -2,11 +2,10 @@
 # helm-bump on real charts: one line changes, PyYAML reads the rest as before, and what Helm and Kustomize render differs
 # in the image alone.
 # Weight: 1
-# Needs: need_yaml, need_forge HELM kubernetes-helm, need_kubernetes
+# Needs: need_forge HELM kubernetes-helm, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
 uses oracles kubernetes
 PATH=$BAREPLANE_BIN:$PATH
-python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 need_forge HELM kubernetes-helm || skip "helm is missing"
 PATH=$HELM/bin:$PATH
 cd "$WORK"

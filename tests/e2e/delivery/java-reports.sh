@@ -2,14 +2,14 @@
 # junit-gate and lint-gate read the reports of a real Maven build with failing, flaky and skipped tests and with
 # Checkstyle and SpotBugs findings. junitparser and sarif-tools check the counts and the reports that they write.
 # Weight: 1.5
-# Needs: need_wheel JUNITPARSER junitparser==5.0.3 junitparser, need_wheel RUFF ruff==0.17.8 ruff, need_wheel SARIF sarif-tools==3.0.5 sarif, need_maven
+# Needs: need_wheel JUNITPARSER junitparser==5.0.3 junitparser, need_wheel RUFF ruff==0.17.9 ruff, need_wheel SARIF sarif-tools==4.0.0 sarif, need_maven
 . "$(dirname "$0")/../lib.sh"
 uses oracles maven
 PATH=$BAREPLANE_BIN:$PATH
 need_maven || skip "Maven is missing"
 need_wheel JUNITPARSER junitparser==5.0.3 junitparser || skip "junitparser is missing"
-need_wheel RUFF ruff==0.17.8 ruff || skip "Ruff is missing"
-need_wheel SARIF sarif-tools==3.0.5 sarif || skip "sarif-tools is missing"
+need_wheel RUFF ruff==0.17.9 ruff || skip "Ruff is missing"
+need_wheel SARIF sarif-tools==4.0.0 sarif || skip "sarif-tools is missing"
 cd "$WORK"
 
 java_app "$WORK/app" && cd app && touch build-started

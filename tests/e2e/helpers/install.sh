@@ -2,7 +2,7 @@
 # On a minimal Debian with only Bareplane's packages, the examples of Getting started work, also beside Debian's retry,
 # and removal leaves no files. A release can be verified, and its CI image runs the examples for CI.
 # Weight: 1
-# Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree, need_debian_packages retry git buildah openssh-client libnss-wrapper, need_yaml
+# Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree, need_debian_packages retry git buildah openssh-client libnss-wrapper
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"

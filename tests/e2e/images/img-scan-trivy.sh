@@ -2,7 +2,7 @@
 # With the same advisories and the same image, img-scan and Trivy have the same findings, or each difference has a known
 # explanation.
 # Weight: 1
-# Needs: need_registry, need_yaml, need_debian_tree, need_packages, need_trivy
+# Needs: need_registry, need_debian_tree, need_packages, need_trivy
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry scanners
 { need_packages && need_trivy && python3 -c 'import yaml'; } || skip "Trivy or the packages are missing"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Each key of platform.yaml and pipeline.yaml has the effect that the tables in tests/keys name.
 # Weight: 1
-# Needs: root, need_yaml, need_forge HELM kubernetes-helm, need git=git sqlite3=sqlite3 ssh=openssh-client
+# Needs: root, need_forge HELM kubernetes-helm, need git=git sqlite3=sqlite3 ssh=openssh-client
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 need_forge HELM kubernetes-helm

@@ -2,7 +2,7 @@
 # Every key and option that takes a certificate, key or secret gets the same files, as people have them. Each works or
 # is explained, and a marker key is on no host, in no record and in no message. tests/keys/secret_cases.py lists them.
 # Weight: 2
-# Needs: root, need_yaml, need git=git gpg=gpg age-keygen=age
+# Needs: root, need git=git gpg=gpg age-keygen=age
 . "$(dirname "$0")/../lib.sh"
 is_root || skip "mount namespaces need root"
 requires git gpg age-keygen iconv

@@ -2,7 +2,7 @@
 # The add-ons by name install from upstream's real charts, which the directory CHARTS has as `helm pull` saves them.
 # No image can be pulled, so their pods idle, and the test reports the operators' objects as ready.
 # Weight: 1
-# Needs: root, need_cluster_hosts, need_yaml, need_forge HELM kubernetes-helm
+# Needs: root, need_cluster_hosts, need_forge HELM kubernetes-helm
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
 is_supplied CHARTS "upstream's charts" || exit 0

@@ -5,7 +5,7 @@
 # Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
-{ need_kafka && need python3=python3; } || skip "Kafka is missing"
+need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; kafka_down "$WORK"; end_test $status' EXIT
 kafka_up "$WORK" || fail "Kafka does not come up"

@@ -2,7 +2,7 @@
 # The pipeline of docs/streaming.md begins with the previous release, and continues with today's commands. Round by
 # round, it has the statuses and the tables of a twin that stays on that release.
 # Weight: 1
-# Needs: need_previous_release, need_postgres, need_kafka, need_pyiceberg, need_yaml
+# Needs: need_previous_release, need_postgres, need_kafka, need_pyiceberg
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
 uses previous-release databases kafka iceberg guide-steps

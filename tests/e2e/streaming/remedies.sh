@@ -1,11 +1,11 @@
 #!/bin/bash
 # The document gives the remedies that the steps of single tables name: db-extract, lake-sink and warehouse-load.
 # Weight: 0.5
-# Needs: need_capture, need_yaml
+# Needs: need_capture
 # Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses capture guide-steps
-{ need_capture && need_yaml; } || skip "a required server or oracle is missing"
+need_capture || skip "a required server or oracle is missing"
 trap 'status=$?; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; end_test $status' EXIT
 cd "$WORK"
 kafka_shared "$WORK/kafka" && postgres_up "$WORK/pg"

@@ -7,7 +7,6 @@ for script in scripts/demo tests/demo/stream-demo scripts/stream-up; do
   expect 0 "$ROOT/$script" --help
   grep -q "$script \[--" "$OUT" || fail "$script --help does not show how it is used"
 done
-need python3=python3 jq=jq || skip "python3 or jq is missing"
 expect 0 "$ROOT/tests/demo/stream-demo" --rows 20000
 grep -q 'Every count adds up' "$OUT" || fail "it does not say that its counts add up"
 [ "$(grep -o '^[0-9]* commands' "$OUT" | cut -d' ' -f1)" -ge 1 ] || fail "no command was killed"

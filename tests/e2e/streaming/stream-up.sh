@@ -1,7 +1,7 @@
 #!/bin/bash
 # Step 5 of docs/streaming.md: the example pipeline under Airflow, with NiFi and Spark and with our commands, through faults.
 # Weight: all
-# Needs: need_yaml, need pgrep=procps, need_kafka, need_databases, need_seaweedfs, need_redis, need_duckdb, need_pyiceberg, need_spark, need_nifi, need_airflow
+# Needs: need pgrep=procps, need_kafka, need_databases, need_seaweedfs, need_redis, need_duckdb, need_pyiceberg, need_spark, need_nifi, need_airflow
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka databases s3 seaweedfs stores spark airflow nifi iceberg

@@ -1,6 +1,6 @@
 module bareplane.test/oracles/buildkit
 
-go 1.26.3
+go 1.27.0
 
 require github.com/moby/buildkit v0.32.2
 

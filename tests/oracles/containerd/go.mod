@@ -1,6 +1,6 @@
 module bareplane.test/oracles/containerd
 
-go 1.26.3
+go 1.27.0
 
 require github.com/containerd/containerd/v2 v2.3.4
 

@@ -1,6 +1,6 @@
 module bareplane.test/oracles/etcdutl
 
-go 1.26.3
+go 1.27.0
 
 require (
 	go.etcd.io/etcd/etcdctl/v3 v3.6.5

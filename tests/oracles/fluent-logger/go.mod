@@ -1,6 +1,6 @@
 module bareplane.test/oracles/fluent-logger
 
-go 1.25.0
+go 1.27.0
 
 require github.com/fluent/fluent-logger-golang v1.10.2
 

@@ -1,6 +1,6 @@
 module bareplane.test/oracles/gitlab-report
 
-go 1.24.0
+go 1.27.0
 
 require gitlab.com/gitlab-org/security-products/analyzers/report/v5 v5.13.1
 

@@ -1,6 +1,6 @@
 module bareplane.test/oracles/trivy-db
 
-go 1.25.0
+go 1.27.0
 
 require (
 	github.com/aquasecurity/trivy-db v0.0.0-20261012084708-cbebf2ecd6df
