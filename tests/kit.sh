@@ -22,6 +22,9 @@ free_port() { python3 -B "$ROOT/tests/servers/ports.py"; }
 # is_listening PORT: whether the loopback port accepts connections.
 is_listening() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
+# system_ldd FILE…: ldd for an image, whose loader would not find the libgcc of a compiler outside /usr.
+system_ldd() { LD_LIBRARY_PATH=/usr/lib/$HOSTTYPE-linux-gnu ldd "$@"; }
+
 # with_real_clock PROGRAM ARG…: runs it without the shift of `scripts/test --days-ahead`.
 with_real_clock() { if [ -n "${DAYS_AHEAD:-}" ]; then env -u LD_PRELOAD "$@"; else "$@"; fi; }
 

@@ -13,7 +13,7 @@ spark_image() {
   cp -rL --parents "/usr/lib/${python##*/}" "$root"
   mapfile -t programs < <(type -P bash sh env dirname chmod rm ls ps uname readlink getconf /usr/bin/python3)
   cp -L "${programs[@]}" "$root/usr/bin"
-  { ldd "${programs[@]}" "$java_home"/lib/{server/libjvm,libnio,libzip}.so "/usr/lib/${python##*/}"/lib-dynload/*.so | grep -oP '\s\K/\S+' | grep -v /jvm/ &&
+  { system_ldd "${programs[@]}" "$java_home"/lib/{server/libjvm,libnio,libzip}.so "/usr/lib/${python##*/}"/lib-dynload/*.so | grep -oP '\s\K/\S+' | grep -v /jvm/ &&
     printf '%s\n' /usr/lib/*-linux-gnu/lib{pthread.so.0,dl.so.2,rt.so.1}; } | sort -u | xargs cp -L --parents -t "$root"
   echo 'spark:x:185:185::/nonexistent:/bin/sh' >"$root/etc/passwd" && echo 'spark:x:185:' >"$root/etc/group"
   install /dev/stdin "$root/opt/entrypoint.sh" <<'END'

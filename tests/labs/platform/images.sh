@@ -15,7 +15,7 @@ add_programs() {
       *) install "$program" "$1/usr/bin" ;;
     esac
     # ldd omits the loader of a position-independent Go program.
-    ldd "$program" 2>/dev/null | grep -o '/[^ ]*' || echo /lib64/ld-linux-x86-64.so.2
+    system_ldd "$program" 2>/dev/null | grep -o '/[^ ]*' || echo /lib64/ld-linux-x86-64.so.2
   done | sort -u | tar -chT - 2>/dev/null | tar -x --keep-directory-symlink -C "$1"
 }
 
