@@ -323,9 +323,10 @@ mod tests {
 
     #[test]
     fn parses_deeply_nested_suites() {
-        let nested_xml =
-            "<testsuite>".repeat(100_000) + "<testcase name='a'/>" + &"</testsuite>".repeat(100_000);
-        assert_eq!(parse(&nested_xml).unwrap().cases.len(), 1);
+        let nested =
+            |depth| "<testsuite>".repeat(depth) + "<testcase name='a'/>" + &"</testsuite>".repeat(depth);
+        assert_eq!(parse(&nested(65_000)).unwrap().cases.len(), 1);
+        assert!(parse(&nested(100_000)).unwrap_err().to_string().contains("too deeply nested"));
     }
 
     #[test]

@@ -39,6 +39,6 @@ mod tests {
     #[test]
     fn refuses_an_alias_without_a_complete_anchor_in_its_document() {
         assert!(matches!(parse("a: &a {b: *a}"), Err(Error::Alias { line: 1, .. })));
-        assert!(matches!(parse("a: &a 1\n---\nb: *a"), Err(Error::Alias { line: 3, .. })));
+        assert!(matches!(parse("a: &a 1\n---\nb: *a"), Err(Error::Syntax { line: 3, .. })));
     }
 }

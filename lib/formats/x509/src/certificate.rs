@@ -238,7 +238,7 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
     /// Returns a CA, a leaf certificate that it signed for `cp1`, `*.lab` and 10.77.0.100, and the leaf's
     /// private key.
     fn generate_chain() -> (Certificate, Certificate, String) {
-        let ca_key = KeyPair::generate().unwrap();
+        let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut ca = CertificateParams::new(Vec::new()).unwrap();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let ca_pem = ca.self_signed(&ca_key).unwrap().pem();

@@ -50,10 +50,10 @@ pub fn parse(text: &str) -> Result<Document<'_>, Error> {
     Ok(document)
 }
 
-/// Parses a document without a depth limit, for callers that do not recurse into elements.
+/// Parses a document for callers that do not recurse into elements.
 ///
 /// # Errors
-/// Fails if it is malformed or has a DTD.
+/// Fails if it is malformed, has a DTD, or exceeds the parser's own limit of 65,535 levels.
 pub fn parse_any_depth(text: &str) -> Result<Document<'_>, Error> {
     let options = ParsingOptions { allow_dtd: false, nodes_limit: MAX_NODES, ..ParsingOptions::default() };
     Document::parse_with_options(text, options).map_err(|error| match error {
