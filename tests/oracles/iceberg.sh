@@ -19,7 +19,7 @@ need_pyiceberg() { need_wheel PYICEBERG 'pyiceberg[pyarrow,glue,pyiceberg-core,s
 
 need_iceberg_spark() {
   ICEBERG_RUNTIME=$ORACLES_CACHE/iceberg-spark-$ICEBERG_VERSION
-  need_wheel ICEBERG_SPARK "$ICEBERG_SPARK_WHEEL" pyspark &&
+  need_debian_java && need_wheel ICEBERG_SPARK "$ICEBERG_SPARK_WHEEL" pyspark &&
     maven_jars "$ICEBERG_RUNTIME" "org.apache.iceberg:iceberg-spark-runtime-${ICEBERG_SPARK_VERSION}_2.13:$ICEBERG_VERSION"
 }
 
@@ -33,7 +33,7 @@ need_iceberg_catalog() {
 pyiceberg() { "$PYICEBERG" "$ROOT/tests/oracles/iceberg_tables.py" pyiceberg "$@"; }
 
 iceberg_spark() {
-  TZ=UTC ICEBERG_JAR=$(echo "$ICEBERG_RUNTIME"/iceberg-spark-runtime-*.jar) SPARK_LOCAL_IP=127.0.0.1 PYSPARK_PYTHON=$ICEBERG_SPARK \
+  JAVA_HOME=$DEBIAN_JAVA TZ=UTC ICEBERG_JAR=$(echo "$ICEBERG_RUNTIME"/iceberg-spark-runtime-*.jar) SPARK_LOCAL_IP=127.0.0.1 PYSPARK_PYTHON=$ICEBERG_SPARK \
     "$ICEBERG_SPARK" "$ROOT/tests/oracles/iceberg_tables.py" spark "$@"
 }
 

@@ -56,14 +56,14 @@ install_wheels() {
     "$uv/bin/uv" pip install -q --system-certs --python "$1/bin/python" "${@:2}"
 }
 
-# need_wheel VARIABLE WHEEL MODULE: installs the wheel into its own virtual environment; sets VARIABLE to its Python.
+# need_wheel VARIABLE WHEEL MODULE [WHEEL…]: installs the wheels into their own virtual environment; sets VARIABLE to its Python.
 need_wheel() {
   local venv=$ORACLES_CACHE/${2/\[*\]/}
   declare -g "$1=$venv/bin/python"
   # Finding the module is faster than importing it.
   ! "$venv/bin/python" -c 'import importlib.util, sys; sys.exit(importlib.util.find_spec(sys.argv[1]) is None)' "$3" 2>/dev/null || return 0
   say "installing $2 from PyPI into $venv"
-  install_wheels "$venv" "$2" >&2 || {
+  install_wheels "$venv" "$2" "${@:4}" >&2 || {
     say "$2 could not be installed"
     rm -rf "$venv"
     return 1
@@ -108,10 +108,14 @@ need_net_snmp() { need snmpd=snmpd snmptrap=snmp; }
 need_snmpsim() {
   # snmpsim then runs as the current user; switching users needs root.
   export SNMPSIM_ALLOW_ROOT=true
-  need_wheel SNMPSIM snmpsim==1.3.0 snmpsim && need_wheel SNMP_RECORDINGS snmpsim-data==1.0.1 snmpsim_data &&
+  need_wheel SNMPSIM snmpsim==1.3.0 snmpsim cryptography==51.0.1 && need_wheel SNMP_RECORDINGS snmpsim-data==1.0.1 snmpsim_data &&
     SNMPSIM=${SNMPSIM%/python}/snmpsim-command-responder &&
     SNMP_RECORDINGS=$(echo "${SNMP_RECORDINGS%/bin/python}"/lib/python3*/site-packages/snmpsim_data/data)
 }
+
+# Debian's Java, for servers that do not run on Java 25; DEBIAN_JAVA is its home.
+DEBIAN_JAVA=/usr/lib/jvm/default-java
+need_debian_java() { [ -x $DEBIAN_JAVA/bin/java ] || apt_install default-jre-headless; }
 
 # maven_copy DIR GROUP:NAME:VERSION[:KIND]…: downloads these artifacts from Maven Central, without dependencies.
 maven_copy() {

@@ -15,7 +15,7 @@ OPENSEARCH_SECURITY=2.19.4.0
 OPENSEARCH_HOME=$ORACLES_CACHE/opensearch-$OPENSEARCH_VERSION
 
 need_opensearch() {
-  need java=default-jre-headless curl=curl || return 1
+  { need_debian_java && need curl=curl; } || return 1
   [ ! -e "$OPENSEARCH_HOME/complete" ] || return 0
   { need mvn=maven unzip=unzip && opensearch_install; } || {
     say "OpenSearch could not be installed"
@@ -43,7 +43,7 @@ opensearch_users() {
   chmod +x "$1"/bin/*
   sed -i "s/^opensearch.version=.*/opensearch.version=$OPENSEARCH_VERSION/" "$plugin/plugin-descriptor.properties"
   mkdir -p "$config" && cp "$plugin"/config/*.yml "$config/" || return 1
-  hash=$(OPENSEARCH_JAVA_HOME=$(elastic_java) bash "$plugin/tools/hash.sh" -p elastic-secret | tail -1)
+  hash=$(OPENSEARCH_JAVA_HOME=$DEBIAN_JAVA bash "$plugin/tools/hash.sh" -p elastic-secret | tail -1)
   [[ $hash == '$2'* ]] || return 1
   cat >"$config/internal_users.yml" <<END
 _meta: {type: internalusers, config_version: 2}
@@ -84,7 +84,7 @@ opensearch_up() {
   OPENSEARCH=https://127.0.0.1:$(cat "$dir/port")
   export OPENSEARCH
   (cd "$dir" && exec setpriv --reuid "$ELASTIC_USER" --regid "$(id -g "$ELASTIC_USER")" --clear-groups \
-    env HOME="$dir/tmp" OPENSEARCH_TMPDIR="$dir/tmp" OPENSEARCH_PATH_CONF="$dir/config" OPENSEARCH_JAVA_HOME="$(elastic_java)" \
+    env HOME="$dir/tmp" OPENSEARCH_TMPDIR="$dir/tmp" OPENSEARCH_PATH_CONF="$dir/config" OPENSEARCH_JAVA_HOME="$DEBIAN_JAVA" \
     OPENSEARCH_JAVA_OPTS="-Xms512m -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1" \
     bash "$dir/home/bin/opensearch" >>"$dir/log" 2>&1 </dev/null) &
   echo $! >"$dir/pid"

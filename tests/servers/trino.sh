@@ -45,6 +45,9 @@ END
   TRINO_PID=$!
 }
 
-trino_ready() { curl -sf "$TRINO/v1/info" | grep -q '"starting":false'; }
+# The server accepts queries before it has discovered its own worker.
+trino_ready() {
+  curl -sf "$TRINO/v1/info" | grep -q '"starting":false' && trino 'SELECT count(*) FROM system.runtime.nodes' &>/dev/null
+}
 
 trino_down() { [ -z "${TRINO_PID:-}" ] || { kill -KILL "$TRINO_PID" && wait_child 120 "$TRINO_PID"; } 2>/dev/null || true; }

@@ -14,7 +14,7 @@ cd "$WORK"
 kafka_up "$WORK/kafka"
 mariadb_up "$WORK/my"
 mariadb_do my shop -e "CREATE TABLE shops (id int, city text); INSERT INTO shops VALUES (1, 'Lund')"
-export SHOP_PASSWORD=app-secret SPARK_SUBMIT=$WORK/submit JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+export SHOP_PASSWORD=app-secret JAVA_HOME=$DEBIAN_JAVA SPARK_SUBMIT=$WORK/submit JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 cat >pipeline.yaml <<END
 version: 1
 name: shop
