@@ -51,3 +51,14 @@ trino_ready() {
 }
 
 trino_down() { [ -z "${TRINO_PID:-}" ] || { kill -KILL "$TRINO_PID" && wait_child 120 "$TRINO_PID"; } 2>/dev/null || true; }
+
+# trino SQL: prints the rows as JSON arrays.
+trino() {
+  local page next
+  page=$(curl -sf -H 'X-Trino-User: tests' -H 'X-Trino-Time-Zone: Asia/Tokyo' -d "$1" "$TRINO/v1/statement")
+  while :; do
+    jq -c 'if .error then error(.error.message) else .data[]? end' <<<"$page" || return 1
+    next=$(jq_check -r .nextUri <<<"$page") || return 0
+    page=$(curl -sf -H 'X-Trino-User: tests' "$next")
+  done
+}

@@ -9,17 +9,6 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; trino_down; end_test $status' EXIT
 trino_start "$WORK/trino"
-# trino SQL: prints each row as a list.
-trino() {
-  local page next
-  page=$(curl -sf -H 'X-Trino-User: tests' -H 'X-Trino-Time-Zone: Asia/Tokyo' -d "$1" "$TRINO/v1/statement")
-  while :; do
-    jq -c 'if .error then error(.error.message) else .data[]? end' <<<"$page" || return 1
-    next=$(jq_check -r .nextUri <<<"$page") || return 0
-    page=$(curl -sf -H 'X-Trino-User: tests' "$next")
-  done
-}
-
 export BAREPLANE_COLUMNS='{"columns":{"id":"string","at":"timestamp","lines":"json","stock":"json","who":"json"},"logical_types":{"id":"uuid",
   "at":"local-timestamp","lines":{"list":{"struct":{"n":"int"}}},"stock":{"map":["int",{"list":"bool"}]},"who":{"struct":{"name":"string"}}}}'
 low=00000000-0000-0000-8000-000000000001 middle=7fffffff-0000-0000-0000-000000000002 high=ffffffff-0000-0000-0000-000000000003
