@@ -108,3 +108,9 @@ ALIAS_64(fstatat);
 ALIAS_64(stat);
 ALIAS_64(lstat);
 ALIAS_64(fstat);
+
+/* Programs that were built for glibc before 2.33, such as conda-forge's Python, call these instead. */
+int __fxstatat64(int, int directory, const char *path, struct stat *file, int flags) { return fstatat(directory, path, file, flags); }
+int __xstat64(int, const char *path, struct stat *file) { return stat(path, file); }
+int __lxstat64(int, const char *path, struct stat *file) { return lstat(path, file); }
+int __fxstat64(int, int descriptor, struct stat *file) { return fstat(descriptor, file); }
