@@ -84,7 +84,8 @@ prepare_bare_hosts() {
 # The saved etcd says that all pods are ready, so only containers that started in this lab count.
 has_restarted() {
   kubectl get pods -A -o json | jq_check --argjson since "$(stat -c %Y "$LAB_SSH_CONFIG")" '
-    [.items[] | select(.metadata.namespace | IN("logging", "bareplane-updates") | not).status | select(.phase != "Failed").containerStatuses[0]] |
+    [.items[] | select(.metadata.namespace | IN("logging", "bareplane-updates") | not).status |
+      select(.phase | IN("Failed", "Succeeded") | not).containerStatuses[0]] |
     length > 0 and all(.ready and (.state.running.startedAt | fromdate >= $since))'
 }
 
