@@ -159,3 +159,9 @@ need_debian_packages() {
       -o "Dir::Cache::archives=$dir" -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= "$@" &&
     rmdir "$dir/partial" && (cd "$dir" && dpkg-scanpackages . >Packages.new 2>/dev/null && mv Packages.new Packages) && chmod -R a+rX "$dir"
 }
+
+# The last Ansible that runs on Debian 12's Python, for use inside its tree. Sets ANSIBLE to its bin directory.
+need_debian_ansible() {
+  { [ -x /usr/bin/python3 ] || apt_install python3; } &&
+    WHEEL_PYTHON=/usr/bin/python3 need_wheel ANSIBLE ansible-core==2.19.4 ansible && ANSIBLE=${ANSIBLE%/python}
+}

@@ -2,7 +2,7 @@
 # os-harden fixes every fixable finding in a real Debian tree, and undo restores the tree byte for byte. The generated
 # shell script and Ansible playbook give the same result, and node-prep and os-harden do not conflict.
 # Weight: 1.5
-# Needs: root, need shellcheck=shellcheck, need_ansible, need_debian_tree
+# Needs: root, need shellcheck=shellcheck, need_debian_ansible, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"
@@ -82,7 +82,7 @@ for _ in 1 2; do
 done
 proved "the shell script gives the same result as apply, also on a second run"
 
-if need_ansible; then
+if need_debian_ansible; then
   expect 0 os-harden plan --root "$debian" --as ansible "$WORK/found"
   cp "$OUT" "$WORK/harden.yaml"
   # Runs the playbook in a chroot of the tree, with Ansible's installation bind-mounted into it.
