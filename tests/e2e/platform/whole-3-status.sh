@@ -9,6 +9,19 @@
 uses platform platform/alarms
 platform_lab 2
 
+# The status runs the checks of seven hosts at once on the same two cores. etcd then waits for more than 0.2 s, and the
+# next status rightly warns of that. Under cgroup v1, etcd and the API servers can get precedence over the other hosts.
+prioritize_control_planes() {
+  local group=/sys/fs/cgroup/cpu/$CLUSTER_LAB/control-planes pid
+  [ -d "${group%/*}" ] || return 0
+  mkdir "$group"
+  echo 102400 >"$group/cpu.shares"
+  for pid in $(pgrep -x 'etcd|kube-apiserver'); do
+    ! grep -qs ":/$CLUSTER_LAB/" "/proc/$pid/cgroup" || echo "$pid" >"$group/cgroup.procs"
+  done
+}
+prioritize_control_planes
+
 # A replaced shipper must report no loss, even if the log of one of the updater's ended pods is deleted meanwhile.
 knows_an_ended_pod() { for name in w1 w2; do hosts exec $name cat /var/lib/node-logs/pods; done | jq_check -s 'any(.[].logs[]; (.path | contains("updates")) and .parts[-1].is_complete)'; }
 eventually 300 knows_an_ended_pod
