@@ -19,6 +19,8 @@ COMMON = re.compile(r"tests/kit\.sh|tests/e2e/[^/]+\.sh|scripts/lib/.*|Cargo\.lo
 # Figures are written down after the tests that measure them, and no test reads them.
 FIGURES = "docs/benchmarks/"
 NAMED_PATH = re.compile(r"\b(?:(?:scripts|tests|tools|docs|man|schemas)/[\w./-]*|README\.md)")
+# The variables in these paths have known values: the first argument of `guide_step`, and the stage in the header `After`.
+RESOLVED_PATH = re.compile(r'"\$ROOT/(?:docs/\$1\.md|tests/e2e/platform/whole-\$1)"')
 COMMENT = re.compile(r"(?m)^ *#.*")
 
 
@@ -35,9 +37,10 @@ def named_paths(text: str) -> list[Path]:
     # The load balancer lab runs the commands that tests/labs/bareplane.sh names.
     parts = " ".join(re.findall(r"(?m)^ *uses ([\w /-]+)$", text)).split() + ["bareplane"] * ("lab_ready" in text)
     paths = [path for part in parts for directory in HELPER_DIRS if (path := ROOT / directory / f"{part}.sh").exists()]
-    named = [ROOT / name.rstrip(".") for name in NAMED_PATH.findall(text)]
+    named = [ROOT / name.rstrip(".") for name in NAMED_PATH.findall(RESOLVED_PATH.sub("", text))]
     paths += [path if path.exists() else path.parent for path in named]
-    paths += [ROOT / "docs" / f"{guide}.md" for guide in re.findall(r"\bguide_step ([\w-]+)", text)]
+    guides = [ROOT / "docs" / f"{guide}.md" for guide in re.findall(r"\bguide_step (\S+)", text)]
+    paths += [guide if guide.exists() else ROOT / "docs" for guide in guides]
     # The programs in tests/keys read the tables beside them.
     paths += [KEY_TABLES] * any(path.parent == KEY_TABLES for path in named)
     return [path for path in paths if path.exists() and path not in (ROOT / "tests", ROOT / "tools", E2E)]
@@ -56,7 +59,8 @@ def read_script(path: Path) -> tuple[list[Path], set[str]]:
     # Flows are on the PATH, and Python imports its siblings.
     called = [ROOT / "scripts" / word for word in words if "-" in word]
     imported = [path.with_name(f"{name}.py") for name in re.findall(r"(?m)^(?:from|import) (\w+)", code)]
-    return named_paths(code) + [path for path in called + imported if path.is_file()], words
+    predecessors = [E2E / f"{name}.sh" for name in re.findall(r"(?m)^# After: *(\S+)", text)]
+    return named_paths(code) + [path for path in called + imported + predecessors if path.is_file()], words
 
 
 @functools.cache

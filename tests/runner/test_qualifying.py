@@ -48,6 +48,7 @@ class Inputs(unittest.TestCase):
             ("platform/whole-3-status", "docs/whole-platform.md", True),
             ("streaming/guide-machine", "docs/streaming.md", True),
             ("streaming/guide-cluster", "tools/streaming/dag-render/src/main.rs", True),
+            ("platform/whole-3-status", "tests/e2e/platform/whole-1-cluster.sh", True),
             ("platform/keys", "tests/keys/platform.txt", True),
             ("images/img-label", "lib/formats/oci/src/lib.rs", True),
             ("cluster/cluster-up-second-run", "lib/clients/ssh/src/lib.rs", True),
@@ -58,9 +59,15 @@ class Inputs(unittest.TestCase):
             ("cluster/cert-expiry", "lib/formats/oci/src/lib.rs", False),
             ("cluster/cert-expiry", "tests/e2e/images/img-label.sh", False),
             ("platform/whole-1-cluster", "docs/benchmarks/cluster.md", False),
+            ("platform/whole-1-cluster", "docs/support.md", False),
+            ("platform/whole-2-delivery", "tests/e2e/platform/whole-3-status.sh", False),
         ]:
             with self.subTest(f"{test} {path}"):
                 self.assertEqual(inputs.is_affected(inputs.inputs_of(test), [path], sources), expected)
+
+    def test_a_guide_in_a_variable_stands_for_all_pages(self):
+        self.assertEqual(inputs.named_paths("guide_step streaming 1"), [ROOT / "docs/streaming.md"])
+        self.assertEqual(inputs.named_paths('guide_step "$guide" 1'), [ROOT / "docs"])
 
 
 class Checkouts(unittest.TestCase):
