@@ -86,7 +86,8 @@ await_green
 
 signal_application() { for name in w1 w2; do hosts exec $name pkill "-$1" -x java || true; done; }
 signal_application STOP
-assert_cause deployment shop/basket
+assert_cause pod-ready "shop/deployment/basketit is down"
+eventually 90 status_has 'any($findings[]; .check == "deployment" and .target == "shop/basket" and .status == "fail")'
 signal_application CONT
 await_green
 
