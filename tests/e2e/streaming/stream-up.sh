@@ -27,5 +27,5 @@ cp shop/lag.records "$OUT"
 assert_records 'map(select(.group == "shop.v-minutes.spark")) | last | .committed > 0 and .lag == 0'
 proved "a lake is compacted in one run of a day, and Spark's lag is measured"
 [ "$(grep -c '<svg' page.html)" -ge 7 ] || fail "the page has $(grep -c '<svg' page.html) drawings"
-! grep -q 'src=\|href=\|<script' page.html || fail "the page takes something from elsewhere"
+! grep -qP 'src=|href=(?!"#)|<script' page.html || fail "the page takes something from elsewhere"
 proved "the page shows lag, growth, results and all runs, without external resources"
