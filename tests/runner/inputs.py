@@ -21,6 +21,8 @@ FIGURES = "docs/benchmarks/"
 NAMED_PATH = re.compile(r"\b(?:(?:scripts|tests|tools|docs|man|schemas)/[\w./-]*|README\.md)")
 # The variables in these paths have known values: the first argument of `guide_step`, and the stage in the header `After`.
 RESOLVED_PATH = re.compile(r'"\$ROOT/(?:docs/\$1\.md|tests/e2e/platform/whole-\$1)"')
+# A path in an error message is not read, unless the message runs a command.
+MESSAGE = re.compile(r'\bdie \d+ "[^"(`]*"')
 COMMENT = re.compile(r"(?m)^ *#.*")
 
 
@@ -37,7 +39,7 @@ def named_paths(text: str) -> list[Path]:
     # The load balancer lab runs the commands that tests/labs/bareplane.sh names.
     parts = " ".join(re.findall(r"(?m)^ *uses ([\w /-]+)$", text)).split() + ["bareplane"] * ("lab_ready" in text)
     paths = [path for part in parts for directory in HELPER_DIRS if (path := ROOT / directory / f"{part}.sh").exists()]
-    named = [ROOT / name.rstrip(".") for name in NAMED_PATH.findall(RESOLVED_PATH.sub("", text))]
+    named = [ROOT / name.rstrip(".") for name in NAMED_PATH.findall(RESOLVED_PATH.sub("", MESSAGE.sub("", text)))]
     paths += [path if path.exists() else path.parent for path in named]
     guides = [ROOT / "docs" / f"{guide}.md" for guide in re.findall(r"\bguide_step (\S+)", text)]
     paths += [guide if guide.exists() else ROOT / "docs" for guide in guides]

@@ -49,6 +49,7 @@ class Inputs(unittest.TestCase):
             ("streaming/guide-machine", "docs/streaming.md", True),
             ("streaming/guide-cluster", "tools/streaming/dag-render/src/main.rs", True),
             ("platform/whole-3-status", "tests/e2e/platform/whole-1-cluster.sh", True),
+            ("delivery/java-guide", "tests/servers/ci_site.sh", True),
             ("platform/keys", "tests/keys/platform.txt", True),
             ("images/img-label", "lib/formats/oci/src/lib.rs", True),
             ("cluster/cluster-up-second-run", "lib/clients/ssh/src/lib.rs", True),
@@ -64,6 +65,10 @@ class Inputs(unittest.TestCase):
         ]:
             with self.subTest(f"{test} {path}"):
                 self.assertEqual(inputs.is_affected(inputs.inputs_of(test), [path], sources), expected)
+
+    def test_a_path_in_an_error_message_is_an_input_only_if_a_command_reads_it(self):
+        self.assertEqual(inputs.named_paths('die 2 "no $name.sh in tests/labs"'), [])
+        self.assertEqual(inputs.named_paths('die 2 "one of $(ls tests/labs)"'), [ROOT / "tests/labs"])
 
     def test_a_guide_in_a_variable_stands_for_all_pages(self):
         self.assertEqual(inputs.named_paths("guide_step streaming 1"), [ROOT / "docs/streaming.md"])
