@@ -11,8 +11,12 @@
 
 SITE_PACKAGES=(git buildah openssh-client libnss-wrapper maven default-jdk-headless rsync)
 SITE_JOBS=()
+SITE_MAVEN=$ORACLES_CACHE/maven-of-debian
 
-need_ci_site() { need_registry && need_docker && need_maven && need socat=socat && need_debian_packages "${SITE_PACKAGES[@]}"; }
+need_ci_site() { need_registry && need_docker && need_site_maven && need socat=socat && need_debian_packages "${SITE_PACKAGES[@]}"; }
+
+# The images have Debian's Maven. Its default plugins and their dependencies differ from those of this machine's.
+need_site_maven() { need /usr/bin/mvn=maven && PATH=/usr/bin:$PATH MAVEN_REPOSITORY=$SITE_MAVEN need_maven; }
 
 ci_site_up() {
   local tls="secret: any, tls: {certificate: $WORK/server.crt, key: $WORK/server.key}" name
@@ -24,7 +28,7 @@ ci_site_up() {
   registry_serve "$WORK" closed 443 "http: {addr: '127.0.0.2:443', $tls}
 auth: {htpasswd: {realm: tests, path: $WORK/htpasswd}}"
   registry_serve "$WORK" hub 443 "http: {addr: '127.0.0.3:443', $tls}"
-  mkdir -p git web && ln -s "$(debian_packages "${SITE_PACKAGES[@]}")" web/debian && ln -s "$MAVEN_REPOSITORY" web/maven
+  mkdir -p git web && ln -s "$(debian_packages "${SITE_PACKAGES[@]}")" web/debian && ln -s "$SITE_MAVEN" web/maven
   site_job python3 "$ROOT/tests/standins/git_server.py" 8001 "$WORK/git" oauth2 charts-secret
   site_job socat OPENSSL-LISTEN:443,bind=127.0.0.4,fork,reuseaddr,verify=0,cert=server.crt,key=server.key TCP:127.0.0.1:8001
   site_job python3 -m http.server --bind 127.0.0.1 --directory web 8002
