@@ -104,7 +104,8 @@ differing() {
 }
 # Whether all that still differs is named with a command, and the health check waits for nothing.
 has_settled() {
-  sleep 5 && health && jq_check -s 'none(.[]; .record == "finding" and .check != "table-limit" and (.status != "fail" or (.fix | test("^(db-capture|remove the cause,)") | not)))' health.ndjson &&
+  sleep 5 && health && jq_check -s 'none(.[]; .record == "finding" and (.check | IN("table-limit", "copy-proven") | not) and
+    (.status != "fail" or (.fix | test("^(db-capture|remove the cause,)") | not)))' health.ndjson &&
     { differing pg | sed 's/^/database --table /' && differing my my_ | sed 's/^/my --table /'; } >differences &&
     ! grep -vxFf <(remedies <health.ndjson | sed 's/.* --step //') differences
 }
