@@ -15,17 +15,21 @@ PREVIOUS=$ORACLES_CACHE/release-$PREVIOUS_COMMIT
 COMPARED_COMMANDS=(bareplane inventory kafka-topics dag-render db-capture copy-diff db-extract kafka-relay stream-agg lake-sink
   kafka-lag log-tail log-parse efk-ship es-query tag-watch helm-bump chart-push)
 
-need_previous_release() {
-  [ "$(cat "$PREVIOUS/commands" 2>/dev/null)" != "${COMPARED_COMMANDS[*]}" ] || return 0
-  say "building the release $PREVIOUS_COMMIT, once, into $PREVIOUS (minutes)"
-  rm -rf "$PREVIOUS" && mkdir -p "$PREVIOUS/bin"
-  git -C "$ROOT" archive $PREVIOUS_COMMIT | tar -xC "$PREVIOUS" || { say "in a shallow clone, run \`git fetch --unshallow\`" && return 1; }
+need_previous_release() { need_release $PREVIOUS_COMMIT "${COMPARED_COMMANDS[@]}"; }
+
+# need_release COMMIT COMMAND…: builds these commands into $ORACLES_CACHE/release-COMMIT/bin.
+need_release() {
+  local release=$ORACLES_CACHE/release-$1 commands=("${@:2}")
+  [ "$(cat "$release/commands" 2>/dev/null)" != "${commands[*]}" ] || return 0
+  say "building the release $1, once, into $release (minutes)"
+  rm -rf "$release" && mkdir -p "$release/bin"
+  git -C "$ROOT" archive "$1" | tar -xC "$release" || { say "in a shallow clone, run \`git fetch --unshallow\`" && return 1; }
   # In today's target directory, Cargo would take one release's crates for the other's.
-  local target=$PREVIOUS.target
-  (cd "$PREVIOUS" && with_real_clock env -u RUSTC_WORKSPACE_WRAPPER CARGO_TARGET_DIR="$target" \
-    cargo build --quiet --locked "${COMPARED_COMMANDS[@]/#/--bin=}") || return 1
-  mv "${COMPARED_COMMANDS[@]/#/$target/debug/}" "$PREVIOUS/bin" && rm -rf "$target"
-  echo "${COMPARED_COMMANDS[*]}" >"$PREVIOUS/commands"
+  local target=$release.target
+  (cd "$release" && with_real_clock env -u RUSTC_WORKSPACE_WRAPPER CARGO_TARGET_DIR="$target" \
+    cargo build --quiet --locked "${commands[@]/#/--bin=}") || return 1
+  mv "${commands[@]/#/$target/debug/}" "$release/bin" && rm -rf "$target"
+  echo "${commands[*]}" >"$release/commands"
 }
 
 IS_UPGRADED=""

@@ -28,18 +28,18 @@ const CONFLICTS: [&str; 9] = [
 struct Kind {
     name: &'static str,
     problems: fn(&str) -> Vec<Problem>,
-    warnings: fn(&str) -> Vec<Problem>,
+    
 }
 
 const PLATFORM: Kind = Kind {
     name: "platform",
     problems: |text| platform::parse(text).err().unwrap_or_default(),
-    warnings: platform::empty_protections,
+    
 };
 const PIPELINE: Kind = Kind {
     name: "pipeline",
     problems: |text| pipeline::parse(text).err().unwrap_or_default(),
-    warnings: pipeline::empty_protections,
+    
 };
 
 fn read_yaml(text: &str) -> Option<Value> {
@@ -124,12 +124,6 @@ impl Kind {
         problems
     }
 
-    fn warnings_at(&self, document: &Value, path: &str) -> Vec<Problem> {
-        let mut warnings = (self.warnings)(&to_yaml(document));
-        warnings.retain(|warning| without_indexes(&warning.path) == path);
-        warnings
-    }
-
     fn follow_advice(&self) {
         let slips: Vec<Value> = serde_json::from_str(SLIPS).expect("a list");
         let (mut count, mut failures) = (0, Vec::new());
@@ -174,16 +168,18 @@ impl Kind {
         assert!(failures.is_empty(), "{}", failures.join("\n"));
     }
 
-    /// Empties each key, follows the warning, and returns the keys that have one.
+    /// Empties each key, follows the advice, and returns the protections, which may not be empty.
     fn protections(&self) -> BTreeSet<String> {
         let mut warned = BTreeSet::new();
         for (path, (document, pointer)) in self.keys() {
-            for warning in self.warnings_at(&with_value(&document, &pointer, Value::Null), &path) {
+            let problems = self.problems_at(&with_value(&document, &pointer, Value::Null), &path);
+let is_own = |problem: &Problem| without_indexes(&problem.path) == path && problem.message == "has no value";
+for warning in problems.into_iter().filter(is_own) {
                 let example = advised_text(&warning).and_then(read_yaml).expect("an example in YAML");
                 let followed = with_value(&document, &pointer, example);
                 let mut remaining = self.problems_at(&followed, &path);
                 remaining.retain(|problem| !CONFLICTS.iter().any(|text| problem.message.contains(text)));
-                assert_eq!((remaining, self.warnings_at(&followed, &path)), (vec![], vec![]), "{warning}");
+                assert_eq!(remaining, [], "{warning}");
                 warned.insert(path.clone());
             }
         }

@@ -19,6 +19,7 @@ expect 0 issue --role view --namespace default --group oncall --valid-for 90m
 [ "$(stat -c %a "$WORK/ana.conf")" = 600 ] || fail "other users can read the kubeconfig"
 as_ana auth whoami -o json | jq_check '.status.userInfo | .username == "Ana Lima" and (.groups | index("oncall"))' >/dev/null || fail "another identity"
 within 60 as_ana get pods
+[ "$(as_ana config view -o 'jsonpath={.contexts[0].context.namespace}')" = default ] || fail "the context has no namespace"
 ! as_ana get pods --namespace kube-system 2>/dev/null || fail "the role applies to other namespaces"
 sed -n 's/.*client-certificate-data: //p' "$WORK/ana.conf" | base64 -d >"$WORK/ana.crt"
 ! openssl x509 -in "$WORK/ana.crt" -checkend 5401 >/dev/null || fail "the certificate outlives 90 minutes"
@@ -30,8 +31,8 @@ cmp "$LAB_KUBECONFIG" "$WORK/other.conf" || fail "another kubeconfig was replace
 proved "a person gets a short-lived kubeconfig with the rights of one role"
 
 access() { flow cluster-kubeconfig "$@" "$PLATFORM_FILE"; }
-expect 0 issue --role cluster-admin
-expect 0 issue --role view --namespace default
+expect 0 issue --role cluster-admin --accept 'roles.Ana Lima'
+expect 1 issue --role view --namespace default
 assert_records 'map(select(.check == "other-role").current) == ["clusterrolebinding/bareplane:Ana Lima:cluster-admin"]'
 kubectl create clusterrolebinding oncall --clusterrole edit --group oncall >/dev/null
 expect 0 access --list
@@ -44,6 +45,7 @@ is_refused() { ! as_ana get pods; }
 within 30 is_refused
 kubectl delete clusterrolebinding oncall >/dev/null
 expect 0 access --withdraw 'Ana Lima'
+expect 1 access --withdraw 'ana lima'
 expect 0 issue --role view --namespace default
 proved "access is listed and withdrawn, and the roles that a user has beside the new one, or keeps, are named"
 
@@ -81,6 +83,14 @@ assert_records 'length == 1 and .[0].check == "membership"'
 hosts exec w1 mv /root/ca.crt /etc/kubernetes/pki/ca.crt
 proved "a reset is refused for the last control plane, another cluster's name and another cluster's host"
 
+kubectl delete node w1 >/dev/null
+expect 0 flow cluster-up "$PLATFORM_FILE"
+kubectl get node w1 >/dev/null || fail "a deleted Node does not come back"
+sed '/name: w1/d' "$PLATFORM_FILE" >"$WORK/without.yaml"
+expect 1 flow cluster-up "$WORK/without.yaml"
+assert_records 'map(.check) == ["host-remains"]'
+proved "a Node that was deleted comes back, and a node cannot just leave the document"
+
 expect 0 reset --select name=w1
 ! kubectl get node w1 2>/dev/null || fail "the node is still registered"
 [ "$(proxy_rules) $(hosts exec w1 ctr -n k8s.io tasks list -q | wc -l)" = "0 0" ] || fail "rules or containers remain"
@@ -105,7 +115,7 @@ old_ca=$(hosts exec cp1 cat /etc/kubernetes/pki/ca.crt)
 expect 0 reset --destroy "$cluster"
 hosts exec cp1 test ! -e /var/lib/etcd/member || fail "etcd's data remains"
 expect 0 reset --destroy "$cluster"
-[ ! -s "$OUT" ] || fail "the second reset changed something"
+assert_records 'all(.check == "backups-remain")'
 expect 0 flow cluster-up "$PLATFORM_FILE"
 [ "$(hosts exec lb1 cat /etc/kubernetes/pki/ca.crt)" != "$old_ca" ] || fail "the balancer trusts the old CA"
 ! as_ana get pods 2>/dev/null || fail "the old cluster's certificate still works"

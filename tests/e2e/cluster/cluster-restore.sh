@@ -12,7 +12,9 @@ secret() { kubectl get secret "$1" -o jsonpath='{.data.word}' | base64 -d; }
 
 add_cluster_setting 'backup: {dir: "/srv/100%{name}", keep: 2, schedule: "*-*-* 03:17"}'
 expect 1 set_up_timer --plan
-expect 0 set_up_timer
+expect 1 set_up_timer
+assert_records 'map(.check) == ["deletes-data"]'
+expect 0 set_up_timer --accept cluster.backup.keep
 expect 0 set_up_timer
 assert_records 'length == 0'
 hosts exec cp1 systemctl show -p NextElapseUSecRealtime bareplane-backup.timer | grep -q 03:17:00 || fail "the timer is not due at 03:17"
@@ -26,10 +28,13 @@ add_cluster_setting 'backup: {schedule: "*-*-* 04:18"}'
 expect 0 set_up_timer
 hosts exec cp1 systemctl show -p NextElapseUSecRealtime bareplane-backup.timer | grep -q 04:18:00 || fail "the timer has its old schedule"
 add_cluster_setting 'backup: {schedule: "*-*-* 25:00"}'
+expect 2 set_up_timer
+assert_stderr 'not a calendar event'
+add_cluster_setting 'backup: {schedule: "2020-01-01 03:00"}'
 expect 1 set_up_timer
 assert_records 'length == 1 and .[0].check == "backup-schedule"'
 add_cluster_setting 'backup: {schedule: "off"}'
-expect 0 set_up_timer
+expect 0 set_up_timer --accept cluster.backup.schedule
 ! hosts exec cp1 systemctl -q is-active bareplane-backup.timer || fail "the timer still runs"
 expect 0 set_up_timer --plan
 proved "the timer follows the document, and its service keeps the newest backups"
@@ -53,6 +58,10 @@ use_new_key
 kubectl create secret generic early --from-literal word=cuckoo >/dev/null
 kubectl create configmap early >/dev/null
 mkdir "$WORK/backups" "$WORK/opened"
+grant() { expect 0 flow cluster-kubeconfig --user "$1" --role view --out "$WORK/$1.conf" "$WORK/platform.yaml"; }
+holders() { kubectl get clusterrolebindings -o name | sed -n 's/.*bareplane:\(.*\):view/\1/p' | xargs; }
+grant ana
+grant ben
 expect 0 flow cluster-backup --out "$WORK/backups" "$WORK/platform.yaml"
 BACKUP=$(jq -r .path "$OUT")
 [[ $(files_in "$WORK/backups") == 2*-cp1.tar && $(stat -c %a "$BACKUP") == 600 ]] || fail "fetched: $(ls -la "$WORK/backups")"
@@ -87,6 +96,7 @@ assert_records 'map([.check, .status]) == [["secrets", "fail"]]'
 proved "the backup has the applied document; a test reads its Secret, and fails with another key"
 
 kubectl create configmap late >/dev/null
+expect 0 flow cluster-kubeconfig --withdraw ben "$WORK/platform.yaml"
 before=$(cluster_fingerprint)
 expect 1 restore --from "$BACKUP"
 assert_records 'any(.check == "healthy")'
@@ -115,6 +125,8 @@ destroy_etcd cp1
 expect 0 kill_at_steps 1 restore --from "$BACKUP"
 [ "$KILLED" -ge 3 ] || fail "only $KILLED kills"
 { has_configmap early && ! has_configmap late && [ "$(secret early)" = cuckoo ]; } || fail "not the objects of the backup"
+[ -z "$(holders)" ] || fail "without the API, it is unknown who was withdrawn, but these have a role: $(holders)"
+assert_stderr "min old"
 assert_deployment_runs after-restore
 [ -z "$(hosts exec cp1 find /var/lib/bareplane /run/bareplane -name 'run-*')" ] || fail "a copy stayed on the host"
 expect 0 restore --from "$BACKUP"
@@ -130,10 +142,14 @@ kubectl -n kube-system get secrets >/dev/null || fail "the Secrets from before t
 [ -n "$(hosts exec cp1 find /var/lib/etcd -path '*/member.before-*/snap/db' -size +100k)" ] || fail "the former data is gone"
 proved "--force goes back to a backup from before the encryption, and the revision still rises"
 
+grant ana
+pid=$(pod_pids cp1 | cut -d' ' -f2)
 hosts exec cp1 sed -i /--encryption-provider-config/d $MANIFEST
+within 180 is_new_api_ready "$pid"
 expect 0 restore --from "$BACKUP" --force
 [ "$(secret early)" = cuckoo ] || fail "the Secret is unreadable"
-proved "an API server that no longer encrypts gets the backup's keys again"
+[ "$(holders)" = ana ] || fail "these have a role: $(holders)"
+proved "an API server that no longer encrypts gets the backup's keys again, and withdrawn access stays withdrawn"
 
 wipe_control_plane cp1
 expect 1 restore --from "$WORK/plain.tar"

@@ -4,12 +4,12 @@
 # Weight: 1
 # Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
-uses cluster
+uses cluster settings
 is_root || skip "hosts need root"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; cluster_down; end_test $status' EXIT
 cd "$WORK"
-cluster document small "$KUBERNETES_VERSION" >platform.yaml
+cluster document safe-small "$KUBERNETES_VERSION" >platform.yaml
 cluster bare "$WORK/platform.yaml"
 up() { flow cluster-up --kubeconfig-out "$LAB_KUBECONFIG" "$@" platform.yaml; }
 nodes_are() { [ "$(kubectl get nodes -o json | jq -r ".items[] | $1" | xargs)" = "$2" ]; }
@@ -20,6 +20,14 @@ nodes_are '.metadata.name, .status.nodeInfo.kubeletVersion, (.status.conditions[
 grep -q "server: https://$LAB_VIP:6443" "$LAB_KUBECONFIG" || fail "the kubeconfig does not name the virtual address"
 expect 0 kubectl -n kube-system rollout status --timeout 2m deployment/coredns
 proved "bare hosts become a cluster with ready nodes, which answers through the virtual address"
+
+create_secret first
+assert_encrypted first secretbox key1
+assert_privileged_pod_refused
+expect 0 within 60 kubectl get --raw /api/v1/nodes/w1/proxy/healthz
+has_flag cp1 kube-apiserver --kubelet-certificate-authority=/etc/kubernetes/pki/ca.crt || fail "the kubelets are not verified"
+expect 0 hosts exec w1 sh -c 'systemctl is-active bareplane-renewal.timer && nft list table inet bareplane_host'
+proved "without a key, Secrets are encrypted, privileged pods refused, kubelets verified, and a timer and a firewall run"
 
 before=$(cluster_fingerprint)
 expect 0 up
@@ -40,3 +48,7 @@ snapshot=$(find backup -name '*.db')
 expect 0 "$ORACLES/etcdutl/etcdutl" snapshot restore "$snapshot" --data-dir restored
 grep -qa before-the-backup restored/member/snap/db || fail "the snapshot lacks the newest object"
 proved "the backup has the CA's key, and a current snapshot that etcdutl restores"
+
+expect 0 etcd-check applied --out recovered backup.tar
+cmp platform.yaml recovered/platform.yaml || fail "the backup has another document"
+proved "the backup gives the operator's directory back"

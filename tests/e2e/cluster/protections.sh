@@ -18,7 +18,10 @@ cp "$LAB_SSH_CONFIG" ssh_config
 
 set_section 'firewall: {}'
 expect 1 up plan nodes
-assert_records 'any(.check == "closed-ports" and .host == "w1" and (.current | contains("9100/tcp (socat)")))'
+assert_records 'any(.check == "closed-port" and .host == "w1" and .status == "fail" and .current == "9100/tcp")'
+expect 1 up apply nodes
+! has_firewall w1 || fail "the firewall has closed a port in use"
+set_section 'accept: [ports.9100/tcp, ports.2222/tcp]'
 printf 'Host w1 %s\n  ProxyCommand socat - TCP:%%h:2222\n' "$(host_address w1)" | cat - ssh_config >"$LAB_SSH_CONFIG"
 expect 1 up apply nodes
 assert_records 'any(.check == "lockout") and all(.host == "w1")'
@@ -54,8 +57,9 @@ added=$(($(tracked) - before))
 [ $added -lt 50 ] || fail "500 connections through haproxy leave $added entries in the conntrack table"
 set_section "firewall: {open: [{port: 9000-9200/tcp}, {port: 9100/tcp}, {port: 6443/tcp, allow: [10.99.0.0/16]}]}"
 sed -i 's|node_cidrs: .*|node_cidrs: [10.79.3.0/25]|' platform.yaml
-expect 0 up apply nodes
-assert_records 'map(select(.check == "no-effect").why) == ["firewall.open[1]: 9100/tcp has no effect beside firewall.open[0]"]'
+expect 2 up apply nodes
+assert_stderr "9100/tcp has no effect beside firewall.open[0]"
+expect 0 up apply nodes --accept firewall.open.1
 connects w1 9100 || fail "a port of the range is closed"
 { ! connects lb1 6443 && ! connects cp1 6443; } || fail "the API is open to all"
 set_section 'firewall: {open: [{port: 2379/tcp}]}'
@@ -88,7 +92,7 @@ assert_records '.[0].items | all(.status == {})'
 proved "the requests of a stranger, and for a foreign address, stay pending"
 
 hosts exec w2 sh -c 'rm /var/lib/kubelet/pki/kubelet-server-*'
-sed '/^firewall:/d' platform.yaml | hosts exec w2 /opt/bareplane/node-step --document - firewall apply
+sed 's/^firewall:.*/firewall: off/' platform.yaml | hosts exec w2 /opt/bareplane/node-step --document - firewall apply
 ! has_firewall w2 || fail "the firewall was not removed"
 hosts reboot w2
 within 60 has_firewall w2
@@ -100,7 +104,8 @@ proved "a boot undoes an unconfirmed change, and a kubelet gets its next certifi
 hosts exec w1 nft delete table inet bareplane_host
 expect 1 client bareplane status --ssh-config "$LAB_SSH_CONFIG" --commands /opt/bareplane --timeout 30s platform.yaml
 assert_records 'map(select(.check == "firewall").target) == ["w1"]'
-sed -i '/^firewall:/d' platform.yaml
-expect 0 up apply nodes
-connects cp1 2380 || fail "the firewall stays without its section"
-proved "the status names a firewall that is gone, and the firewall leaves with its section"
+set_section 'firewall: off'
+expect 1 up apply nodes
+expect 0 up apply nodes --accept firewall
+connects cp1 2380 || fail "the firewall stays although it is off"
+proved "the status names a firewall that is gone, and the firewall leaves only when the run names it"

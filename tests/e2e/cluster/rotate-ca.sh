@@ -1,12 +1,12 @@
 #!/bin/bash
-# After a leak of admin.conf, cluster-renew replaces the CA and the service accounts' key, although it is killed. No
+# After a leak of a backup, cluster-renew replaces the CAs and the service accounts' key, although it is killed. No
 # request to the application fails, and the former credentials are refused.
 # Weight: 2
 # Needs: root, need_cluster_hosts
 # Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster application recovery
-cluster_lab ha+
+cluster_lab safe-ha+
 deploy_application
 cd "$WORK"
 rotate() { flow cluster-renew --rotate-ca "$@" "$WORK/platform.yaml"; }
@@ -22,6 +22,25 @@ assert_status() {
 token=$(kubectl create token default --duration 24h)
 assert_status 200
 
+expect 0 flow cluster-backup --out "$WORK/leak.tar" platform.yaml
+mkdir leak && tar -xf leak.tar -C leak
+# opens CERTIFICATE URL CURL-OPTION…: tries a certificate of the backup from a node, which the firewalls admit.
+opens() {
+  cat "leak/files/etc/kubernetes/pki/$1".{crt,key} | hosts exec cp1 sh -c 'cat >/run/leak.pem'
+  hosts exec cp1 curl -fsk --max-time 10 -o /dev/null --cert /run/leak.pem "${@:3}" "$2"
+}
+opened_by_backup() {
+  local name address
+  for name in cp1 cp2 cp3; do
+    address=$(host_address $name)
+    ! opens front-proxy-client "https://$address:6443/api/v1/secrets" -H 'X-Remote-User: thief' -H 'X-Remote-Group: system:masters' || echo api
+    ! opens apiserver-etcd-client "https://$address:2379/version" || echo etcd
+    ! opens etcd/peer "https://$address:2380/version" || echo etcd-peer
+  done
+  for name in cp1 cp2 cp3 w1 w2; do ! opens apiserver-kubelet-client "https://$(host_address $name):10250/pods" || echo kubelet; done
+}
+[ "$(opened_by_backup | wc -l)" = 14 ] || fail "the backup opens only: $(opened_by_backup | xargs)"
+
 before=$(cluster_fingerprint)
 expect 1 rotate --plan
 expect 2 rotate --select 'name!=w2'
@@ -33,7 +52,8 @@ expect 0 observed kill_at_steps 4 rotate
 [ "$(observation '.applications[0] | .requests > 0 and .failed == 0')" = true ] || fail "the page has failed: $(observation_text)"
 ! grep -q 'PRIVATE KEY' "$OUT" "$ERR" || fail "a key was printed"
 assert_status 401
-proved "killed at $KILLED steps, the rotation locks the former credentials out; $(observation '.applications[0] | "\(.failed) of \(.requests)"') requests to the page failed"
+[ -z "$(opened_by_backup)" ] || fail "the backup still opens: $(opened_by_backup | xargs)"
+proved "killed at $KILLED steps, the rotation locks the backup's keys out of the API, etcd and the kubelets; $(observation '.applications[0] | "\(.failed) of \(.requests)"') requests to the page failed"
 
 rm "$LAB_KUBECONFIG"
 expect 0 flow cluster-up --part verify --kubeconfig-out "$LAB_KUBECONFIG" "$WORK/platform.yaml"

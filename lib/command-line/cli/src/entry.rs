@@ -1,9 +1,11 @@
 //! The entry point of every command: parses arguments, runs the command and sets the exit status.
 
 use std::ffi::OsString;
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
+use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command, Parser, value_parser};
 
 use crate::args::COMMON_OPTIONS_HEADING;
@@ -28,12 +30,28 @@ pub struct Tool {
     pub reads: Schemas,
     /// The records of the command's output, which `--schema out` describes.
     pub writes: Schemas,
+    /// Whether a terminal gets text instead of JSON, unless `--format` is given.
+    pub has_text_on_terminal: bool,
 }
 
 impl Tool {
     /// Creates metadata without a header and schemas, for tests and examples.
     pub const fn bare(name: &'static str) -> Self {
-        Self { name, about: "", version: "0", source: "", reads: &[], writes: &[] }
+        Self {
+            name,
+            about: "",
+            version: "0",
+            source: "",
+            reads: &[],
+            writes: &[],
+            has_text_on_terminal: false,
+        }
+    }
+
+    /// Makes text the default format on a terminal, for a command that people run by hand.
+    #[must_use]
+    pub const fn for_people(self) -> Self {
+        Self { has_text_on_terminal: true, ..self }
     }
 }
 
@@ -101,7 +119,12 @@ fn parse_and_run<A: Parser>(
     empty::reject_empty_values(&command, &matches)?;
     let args =
         A::from_arg_matches(&matches).map_err(|error| usage_error(&command, tool.source, &argv, &error))?;
-    let is_text = matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()));
+    let is_text =
+        if tool.has_text_on_terminal && matches.value_source("format") == Some(ValueSource::DefaultValue) {
+            std::io::stdout().is_terminal()
+        } else {
+            matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()))
+        };
     if message::shows_progress() {
         crate::progress::start(tool.name);
     }

@@ -61,23 +61,6 @@ impl Input {
         self.parse_document_with_limit(MAX_DOCUMENT_BYTES, parse)
     }
 
-    /// Like [`Input::parse_document`], and prints the `warnings` of a valid document.
-    ///
-    /// # Errors
-    /// As [`Input::parse_document`].
-    pub fn parse_document_with_warnings<T, P: fmt::Display>(
-        &self,
-        parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
-        warnings: impl Fn(&str) -> Vec<P>,
-    ) -> Result<T> {
-        let (document, warnings) =
-            self.parse_document(|text| parse(text).map(|found| (found, warnings(text))))?;
-        for warning in warnings {
-            crate::warn(format!("{self}: {warning}"));
-        }
-        Ok(document)
-    }
-
     /// Like [`Input::parse_document`], but with a custom size limit, for input that may be a server's export.
     ///
     /// # Errors

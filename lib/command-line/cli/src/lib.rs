@@ -110,6 +110,7 @@ macro_rules! tool {
             source: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/main.rs")),
             reads: $crate::schemas!(reads),
             writes: $crate::schemas!(writes),
+            has_text_on_terminal: false,
         }
     };
 }

@@ -11,7 +11,7 @@ use pipeline::Pipeline;
 /// # Errors
 /// Fails with all problems of the document, each with its line number.
 pub fn read(file: &Input) -> cli::Result<Pipeline> {
-    let mut pipeline = file.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+    let mut pipeline = file.parse_document(pipeline::parse)?;
     file.locate_secrets(&mut pipeline);
     Ok(pipeline)
 }

@@ -50,7 +50,6 @@ pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};
 pub use schema::schema;
 pub use secret_files::map_url_files;
 pub use step::{Step, StepKind};
-pub use switches::empty_protections;
 pub use topic_step::TopicStep;
 pub use transform::Transform;
 pub use units::{Size, Span};
@@ -70,6 +69,7 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
         pipeline.edges = graph::Edges::new(pipeline);
         check::check(pipeline, &tree, &problems);
     }
+    yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);
     match pipeline {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
         _ => Err(yaml::DocumentKind {

@@ -1,11 +1,11 @@
 //! The keys whose presence switches a protection on.
 
-use yaml::{Problem, Protection};
+use yaml::Protection;
 
 const RULES: &str = "[{drop: [email]}]";
 
 #[rustfmt::skip]
-const PROTECTIONS: [Protection; 13] = [
+pub(crate) const PROTECTIONS: [Protection; 13] = [
     Protection::new("kafka.login", "{user: app, password: env:KAFKA_PASSWORD}", "it gives the brokers neither a login nor TLS"),
     Protection::new("kafka.security", "file:kafka.conf", "it gives the brokers neither a login nor TLS"),
     Protection::new("topics.*.schema", "row.schema.json", "rows are not validated"),
@@ -20,8 +20,3 @@ const PROTECTIONS: [Protection; 13] = [
     Protection::new("watch.age_max", "10m", "no waiting message fails the health check"),
     Protection::new("watch.freshness", "1h", "it sets no limit for a silent topic"),
 ];
-
-/// Returns a warning for each protection whose key has no value.
-pub fn empty_protections(text: &str) -> Vec<Problem> {
-    yaml::empty_protections(text, &PROTECTIONS)
-}

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use host_records::ChangeClass;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::Platform;
+use crate::safe_defaults::{NO_PREFIX, OFF};
 
 /// A key of the model.
 pub(crate) struct Key {
@@ -105,6 +106,20 @@ impl KeyChange {
         Some(self.key.strip_prefix(list)?.strip_prefix('[')?.split_once(']')?.0)
     }
 
+    /// Whether the change switches a protection off, or weakens it.
+    pub fn removes_protection(&self) -> bool {
+        let is_off = |value: &Value| {
+            value.is_null() || *value == false || *value == OFF || *value == json!([]) || *value == json!({})
+        };
+        let is_weakened = (self.before == "restricted" && self.after == "baseline")
+            || (self.before == "verified" && self.after == "signed");
+        let is_removed = !is_off(&self.before) && is_off(&self.after);
+        let has_lost_prefix = self.key == "cluster.oidc.groups_prefix" && self.after == NO_PREFIX;
+
+        let key = without_items(&self.key);
+        has_lost_prefix || (GUARDED_KEYS.contains(&key.as_str()) && (is_removed || is_weakened))
+    }
+
     /// Returns the way to reach the goal of an impossible change.
     pub fn way(&self) -> &'static str {
         match (self.key.split(['.', '[']).next(), self.key.rsplit('.').next()) {
@@ -130,6 +145,36 @@ impl KeyChange {
             _ => "restore the value, or build a new cluster and move the workloads to it",
         }
     }
+}
+
+/// The keys that keep people out, or data safe.
+const GUARDED_KEYS: [&str; 16] = [
+    "cluster.audit",
+    "cluster.backup.offsite",
+    "cluster.backup.schedule",
+    "cluster.certificate_renewal",
+    "cluster.cni.wireguard",
+    "cluster.encryption",
+    "cluster.kubelet_certificates",
+    "cluster.oidc.required_claims",
+    "cluster.pod_security",
+    "firewall",
+    "firewall.open.allow",
+    "hardening",
+    "image_updates.images.public_key",
+    "load_balancing.listeners.allow",
+    "logging.audit",
+    "tls",
+];
+
+/// Returns a key's path without the names of items.
+fn without_items(key: &str) -> String {
+    key.split(['[', ']']).step_by(2).collect()
+}
+
+/// Returns a key's path with dots alone, so that it needs no quotes in a shell or in YAML: `hosts.w1.ip`.
+pub fn plain_key(key: &str) -> String {
+    key.replace('[', ".").replace(']', "")
 }
 
 /// The way to change the virtual address of a running cluster.
@@ -158,7 +203,7 @@ fn compare(prefix: &str, keys: &[Key], before: &Value, after: &Value, changes: &
             vec![(path, before, after)]
         };
         for (path, before, after) in pairs.into_iter().filter(|(_, before, after)| before != after) {
-            if key.children.is_empty() || before.is_null() || after.is_null() {
+            if key.children.is_empty() || !before.is_object() || !after.is_object() {
                 changes.push(KeyChange {
                     key: path,
                     class: key.class,
@@ -202,6 +247,15 @@ fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<Key
             return crate::catalog::value_changes(old, new).unwrap_or_else(|| vec![change]);
         }
     }
+    // A group that comes, or selects other nodes, brings its taints to them.
+    if let Some(group) = change.item_of("cluster.node_groups").and_then(|index| index.parse::<usize>().ok())
+        && let Some(group) = after.cluster.node_groups.get(group)
+        && (change.before.is_null() || change.key.ends_with("].select"))
+        && group.taints.iter().any(|taint| taint.effect == "NoExecute")
+    {
+        change.class = ChangeClass::Downtime;
+    }
+
     let is_raised = change.before.as_u64().zip(change.after.as_u64()).is_some_and(|(old, new)| new > old);
     if change.class == ChangeClass::DeletesData && is_raised {
         change.class = ChangeClass::AtOnce;
@@ -274,6 +328,29 @@ mod tests {
             ("remove: true", "addons[kafka].remove deleting data"),
         ] {
             assert_eq!(summary(&kafka("values: {}"), &kafka(keys)), expected);
+        }
+    }
+
+    #[test]
+    fn a_new_group_has_the_class_of_its_taints() {
+        let with = |group: &str| example_with("cluster:\n", &format!("cluster:\n  node_groups: [{group}]\n"));
+        let class =
+            |group| changes(&crate::parse(EXAMPLE).unwrap(), &crate::parse(&with(group)).unwrap())[0].class;
+        assert_eq!(class("{select: name=w1, taints: ['db:NoExecute']}"), ChangeClass::Downtime);
+        assert_eq!(class("{select: name=w1, taints: ['db:NoSchedule']}"), ChangeClass::Rolling);
+    }
+
+    #[test]
+    fn only_a_weaker_value_removes_a_protection() {
+        let with =
+            |key: &str| crate::parse(&example_with("cluster:\n", &format!("cluster:\n  {key}\n"))).unwrap();
+        for (strong, weak) in [
+            ("swap: off", "encryption: off"),
+            ("pod_security: restricted", "pod_security: baseline"),
+            ("backup: {keep: 7}", "backup: {schedule: off}"),
+        ] {
+            assert!(changes(&with(strong), &with(weak))[0].removes_protection(), "{weak}");
+            assert!(!changes(&with(weak), &with(strong))[0].removes_protection(), "{strong}");
         }
     }
 

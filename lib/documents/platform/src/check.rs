@@ -1,10 +1,11 @@
 //! Cross-field validation of the platform document.
 
 mod balancing;
-mod calendar;
+pub(crate) mod calendar;
 mod catalog;
 mod cluster;
 mod cron;
+pub(crate) mod dangers;
 mod flag_effects;
 mod flags;
 mod hosts;

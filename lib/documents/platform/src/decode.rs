@@ -15,12 +15,16 @@ use std::collections::BTreeMap;
 use cidr::Cidr;
 use yaml::{Field, MappingReader};
 
+use crate::check::dangers::{KAFKA_LOGIN, OFFSITE};
 use crate::model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
     LoadBalancing, Network, Platform, Role, Runtime, Ssh, Swap,
 };
 use crate::operation::Selinux;
-use crate::{defaults, rules};
+use crate::safe_defaults::{OFF, PROFILING, TOKEN_EXTENSION};
+use crate::{
+    Audit, CertificateRenewal, Encryption, Firewall, Flags, KubeletCertificates, PodSecurity, defaults, rules,
+};
 
 /// Decodes the whole document; `None` if it or a required section is not a mapping.
 pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
@@ -43,7 +47,8 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let hosts = keys.required("hosts", |f| f.list(|f| Some(decode_host(f, &defaults)))).unwrap_or_default();
     let packages = keys.optional("packages", operation::decode_packages).unwrap_or_default();
     let maintenance = keys.optional("maintenance", operation::decode_maintenance).unwrap_or_default();
-    let firewall = keys.optional("firewall", protection::decode_firewall);
+    let firewall =
+        decode_protection(&mut keys, "firewall", Some(Firewall::default()), protection::decode_firewall);
     let host_image = keys.optional("host_image", install::decode_host_image);
     let hardening = keys.optional("hardening", protection::decode_hardening);
     let tls = keys.optional("tls", protection::decode_tls);
@@ -53,7 +58,16 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let logging = keys.optional("logging", services::decode_logging);
     let addons = keys.optional_or("addons", Vec::new(), |f| f.list(|f| Some(services::decode_addon(f))));
     let image_updates = keys.optional("image_updates", services::decode_image_updates);
+    let mut accept = keys.optional_or("accept", Vec::new(), |f| f.list(Field::text));
     keys.finish();
+
+    // These two have no default that could be on, so `off` accepts the danger of their absence.
+    let written = root.value().to_json();
+    for key in [OFFSITE, KAFKA_LOGIN] {
+        if key.split('.').fold(&written, |section, name| &section[name]) == OFF {
+            accept.push(key.to_owned());
+        }
+    }
     Some(Platform {
         version,
         cluster: cluster?,
@@ -73,12 +87,83 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
         logging,
         addons,
         image_updates,
+        accept,
     })
+}
+
+fn is_off(field: &Field) -> bool {
+    matches!(field.value(), yaml::Value::Text(text) if text == OFF)
+}
+
+/// Decodes a key that takes the value `off`, and has a default otherwise.
+fn decode_protection<T>(
+    keys: &mut MappingReader,
+    key: &'static str,
+    default: Option<T>,
+    decode: impl FnOnce(&Field) -> Option<T>,
+) -> Option<T> {
+    keys.optional_or(key, default, |field| if is_off(field) { Some(None) } else { Some(decode(field)) })
+}
+
+/// Gives the protections their defaults, unless the user's own flags do their job.
+fn decode_cluster_protections(keys: &mut MappingReader, cluster: &mut Cluster) {
+    let has_flag =
+        |flags: &Flags, prefix: &str| flags.keys().any(|name| name.replace('_', "-").starts_with(prefix));
+    let api_flags = &cluster.api_server.flags;
+    let kubelets = cluster.node_groups.iter().map(|group| &group.kubelet).chain([&cluster.kubelet]);
+    let has_own_certificates = kubelets
+        .map(|kubelet| &kubelet.flags)
+        .any(|flags| has_flag(flags, "tls-cert-file") || has_flag(flags, "rotate-server-certificates"));
+
+    let mut audit = Some(Audit::default());
+    let mut encryption = Some(Encryption::default());
+    let mut pod_security = Some(PodSecurity::Baseline);
+    let mut certificates = Some(KubeletCertificates::Verified);
+    if has_flag(api_flags, "audit-policy-file") || has_flag(api_flags, "audit-log-") {
+        audit = None;
+    }
+    if has_flag(api_flags, "encryption-provider-config") {
+        encryption = None;
+    }
+    if has_flag(api_flags, "admission-control-config-file") {
+        pod_security = None;
+    }
+    if has_own_certificates || has_flag(api_flags, "kubelet-certificate-authority") {
+        certificates = None;
+    }
+
+    cluster.audit = decode_protection(keys, "audit", audit, settings::decode_audit);
+    cluster.encryption = decode_protection(keys, "encryption", encryption, settings::decode_encryption);
+    cluster.pod_security =
+        decode_protection(keys, "pod_security", pod_security, settings::decode_pod_security);
+    cluster.kubelet_certificates = decode_protection(
+        keys,
+        "kubelet_certificates",
+        certificates,
+        protection::decode_kubelet_certificates,
+    );
+    cluster.certificate_renewal = decode_protection(
+        keys,
+        "certificate_renewal",
+        Some(CertificateRenewal::default()),
+        settings::decode_certificate_renewal,
+    );
+}
+
+/// Adds the flags of the CIS benchmark that Kubernetes leaves unsafe.
+fn add_default_flags(cluster: &mut Cluster) {
+    let switch_off = |flags: &mut Flags, name: &str| {
+        flags.entry(name.to_owned()).or_insert_with(|| "false".to_owned());
+    };
+    switch_off(&mut cluster.api_server.flags, TOKEN_EXTENSION);
+    switch_off(&mut cluster.api_server.flags, PROFILING);
+    switch_off(&mut cluster.controller_manager.flags, PROFILING);
+    switch_off(&mut cluster.scheduler.flags, PROFILING);
 }
 
 fn decode_cluster(field: &Field) -> Option<Cluster> {
     let mut keys = field.mapping()?;
-    let cluster = Cluster {
+    let mut cluster = Cluster {
         name: keys.required("name", rules::dns_label).unwrap_or_default(),
         kubernetes: keys.required("kubernetes", rules::kubernetes_version).unwrap_or_default(),
         runtime: keys.optional("runtime", decode_runtime),
@@ -110,14 +195,16 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         node_groups: keys.optional_or("node_groups", Vec::new(), |f| {
             f.list(|f| Some(node_groups::decode_node_group(f).unwrap_or_default()))
         }),
-        audit: keys.optional("audit", settings::decode_audit),
         oidc: keys.optional("oidc", settings::decode_oidc),
-        encryption: keys.optional("encryption", settings::decode_encryption),
-        pod_security: keys.optional("pod_security", settings::decode_pod_security),
-        kubelet_certificates: keys.optional("kubelet_certificates", protection::decode_kubelet_certificates),
-        backup: keys.optional("backup", settings::decode_backup),
-        certificate_renewal: keys.optional("certificate_renewal", settings::decode_certificate_renewal),
+        backup: keys.optional("backup", settings::decode_backup).unwrap_or_default(),
+        audit: None,
+        encryption: None,
+        pod_security: None,
+        kubelet_certificates: None,
+        certificate_renewal: None,
     };
+    decode_cluster_protections(&mut keys, &mut cluster);
+    add_default_flags(&mut cluster);
     keys.finish();
     Some(cluster)
 }

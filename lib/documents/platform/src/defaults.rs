@@ -1,7 +1,7 @@
 //! Default values of the document's fields, shared by the decoder and the JSON Schema.
 
 use crate::model::{Check, CheckMode, Ssh};
-use crate::settings::Backup;
+use crate::settings::{Audit, AuditLevel, Backup, CertificateRenewal, Encryption, EncryptionProvider};
 
 pub(crate) fn max_pods() -> u32 {
     110
@@ -155,6 +155,35 @@ pub(crate) fn charts_branch() -> String {
 
 pub(crate) fn update_schedule() -> String {
     "*/5 * * * *".to_owned()
+}
+
+pub(crate) fn groups_prefix() -> String {
+    "oidc:".to_owned()
+}
+
+impl Default for Audit {
+    fn default() -> Self {
+        Self {
+            level: Some(AuditLevel::default()),
+            policy: None,
+            log_path: audit_log_path(),
+            max_age_days: audit_max_age_days(),
+            max_backups: audit_max_backups(),
+            max_size_mb: audit_max_size_mb(),
+        }
+    }
+}
+
+impl Default for Encryption {
+    fn default() -> Self {
+        Self { provider: EncryptionProvider::default(), key_generation: key_generation() }
+    }
+}
+
+impl Default for CertificateRenewal {
+    fn default() -> Self {
+        Self { within: renewal_period(), schedule: renewal_schedule() }
+    }
 }
 
 impl Default for Backup {

@@ -18,6 +18,7 @@ mod operation;
 mod protection;
 mod redact;
 mod rules;
+mod safe_defaults;
 #[cfg(feature = "schema")]
 mod schema;
 mod secret_files;
@@ -28,7 +29,8 @@ mod switches;
 mod view;
 
 pub use catalog::{METALLB_POOL, host_and_port};
-pub use changes::{KeyChange, MOVING_THE_ADDRESS, changes, key_classes};
+pub use changes::{KeyChange, MOVING_THE_ADDRESS, changes, key_classes, plain_key};
+pub use check::calendar::longest_interval;
 pub use check::networks::list_networks as networks;
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
@@ -39,6 +41,9 @@ pub use operation::{
     Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, PortRange, Proxy, Selinux, TurnCheck,
 };
 pub use protection::{Firewall, Hardening, KubeletCertificates, OpenPort, Tls};
+pub use safe_defaults::{
+    NO_PREFIX, PROFILING, SafeDefault, TOKEN_EXTENSION, implied_defaults, without_defaults,
+};
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use select::{Risk, Selector, UnmatchedTerm};
@@ -89,19 +94,20 @@ pub fn setup_problems(text: &str) -> Vec<SetupProblem> {
     }
 }
 
-/// Returns what can be set up, but will not work; nothing if [`parse`] refuses the document.
-pub fn warnings(text: &str) -> Vec<Problem> {
-    match (parse(text), yaml::parse(text)) {
-        (Ok(platform), Ok(tree)) => {
-            [empty_protections(text), check::warnings::find(&platform, &tree)].concat()
-        }
-        _ => Vec::new(),
-    }
+/// Returns the settings that would lose data, expose a secret, cause an outage or have no effect, except those
+/// that the document accepts; nothing if [`parse`] refuses it.
+pub fn dangers(text: &str, also_accepted: &[String]) -> Vec<Problem> {
+    let (Ok(mut platform), Ok(tree)) = (parse(text), yaml::parse(text)) else { return Vec::new() };
+    platform.accept.extend_from_slice(also_accepted);
+    check::dangers::find(&platform, &tree)
 }
 
-/// Returns those of the [`warnings`] that name a protection whose key has no value.
-pub fn empty_protections(text: &str) -> Vec<Problem> {
-    yaml::empty_protections(text, &switches::PROTECTIONS)
+/// Returns what may not work, but cannot be told from the document; nothing if [`parse`] refuses it.
+pub fn warnings(text: &str) -> Vec<Problem> {
+    match (parse(text), yaml::parse(text)) {
+        (Ok(platform), Ok(tree)) => check::warnings::find(&platform, &tree),
+        _ => Vec::new(),
+    }
 }
 
 fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {
@@ -112,6 +118,7 @@ fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Prob
         platform.add_addon_listeners();
         check::validate(platform, &tree, &problems, check_overlaps);
     }
+    yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);
     match platform {
         Some(mut platform) if problems.is_empty() => {
             derive::fill_derived(&mut platform);

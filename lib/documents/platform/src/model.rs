@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::changes::classes;
 use crate::node_groups::NodeGroup;
 use crate::operation::{Kubeadm, Maintenance, OtherCni, Packages, Proxy, Selinux};
+use crate::safe_defaults::serialize_or_off;
 use crate::services::{Addon, ImageUpdates, Logging, Logins, Monitoring};
 use crate::settings::{
     ApiServer, Audit, Backup, CertificateRenewal, Component, Encryption, Oidc, is_default,
@@ -40,8 +41,9 @@ pub struct Platform {
     /// Settings of every roll.
     #[serde(default, skip_serializing_if = "is_default")]
     pub maintenance: Maintenance,
-    /// The hosts' firewall; absent to only open ports in one that they have.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The hosts' firewall; `off` to only open ports in one that they have.
+    #[serde(serialize_with = "serialize_or_off")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<crate::schema::OrOff<crate::Firewall>>"))]
     pub firewall: Option<crate::Firewall>,
     /// Hardening of the hosts' operating system; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,11 +72,14 @@ pub struct Platform {
     /// Updates of image tags from inside the cluster; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_updates: Option<ImageUpdates>,
+    /// The names of the dangers that do not stop a run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<String>,
 }
 
 classes!(Platform {
     AtOnce: version, defaults, hosts, packages, maintenance, firewall, hardening, host_image, endpoints, logins,
-        monitoring, logging, addons, image_updates, load_balancing;
+        monitoring, logging, addons, image_updates, load_balancing, accept;
     Rolling: cluster, network, tls;
 });
 
@@ -144,26 +149,34 @@ pub struct Cluster {
     /// Labels, taints and kubelet settings for some of the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub node_groups: Vec<NodeGroup>,
-    /// Audit logging; absent if it is off.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Audit logging, or `off`.
+    #[serde(serialize_with = "serialize_or_off")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<crate::schema::OrOff<Audit>>"))]
     pub audit: Option<Audit>,
     /// Authentication by an OIDC provider; absent if it is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oidc: Option<Oidc>,
-    /// Encryption of Secrets in etcd; absent if it is off.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Encryption of Secrets in etcd, or `off`.
+    #[serde(serialize_with = "serialize_or_off")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<crate::schema::OrOff<Encryption>>"))]
     pub encryption: Option<Encryption>,
-    /// The Pod Security Standard of namespaces that have no label of their own; absent to admit any pod.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The Pod Security Standard of namespaces that have no label of their own; `off` to admit any pod.
+    #[serde(serialize_with = "serialize_or_off")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<crate::schema::OrOff<crate::PodSecurity>>"))]
     pub pod_security: Option<crate::PodSecurity>,
-    /// The kubelets' serving certificates; absent for self-signed ones.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The kubelets' serving certificates; `off` for self-signed ones.
+    #[serde(serialize_with = "serialize_or_off")]
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "Option<crate::schema::OrOff<crate::KubeletCertificates>>")
+    )]
     pub kubelet_certificates: Option<crate::KubeletCertificates>,
-    /// Scheduled backups; absent if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub backup: Option<Backup>,
-    /// The renewal of the nodes' certificates by a timer; absent to leave it to cluster-renew.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Scheduled backups.
+    #[serde(default)]
+    pub backup: Backup,
+    /// The renewal of the nodes' certificates by a timer; `off` to leave it to cluster-renew.
+    #[serde(serialize_with = "serialize_or_off")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<crate::schema::OrOff<CertificateRenewal>>"))]
     pub certificate_renewal: Option<CertificateRenewal>,
 }
 
@@ -669,6 +682,11 @@ pub struct Zabbix {
 classes!(Zabbix { AtOnce: server, api; });
 
 impl Platform {
+    /// Whether the document accepts the danger of this name.
+    pub fn accepts(&self, danger: &str) -> bool {
+        self.accept.iter().any(|name| name == danger)
+    }
+
     /// Returns the hosts that have a role, in document order.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(move |host| host.has_role(role))

@@ -173,9 +173,9 @@ mod tests {
     }
 
     #[test]
-    fn warns_of_a_group_without_nodes() {
+    fn a_group_without_nodes_is_a_danger() {
         assert_eq!(
-            crate::warnings(&with_groups("{select: role=lb}"))[0].path,
+            crate::dangers(&with_groups("{select: role=lb}"), &[])[0].path,
             "cluster.node_groups[0].select"
         );
     }

@@ -315,7 +315,7 @@ impl crate::Platform {
 
     /// Returns the store of encrypted backups, if there is one.
     pub fn offsite(&self) -> Option<&crate::Offsite> {
-        self.cluster.backup.as_ref()?.offsite.as_ref()
+        self.cluster.backup.offsite.as_ref()
     }
 
     /// Returns the name of the Zabbix host that has the problems of the whole cluster.

@@ -132,7 +132,7 @@ pub struct Oidc {
     pub username_prefix: Option<String>,
     /// The claim with the user's groups; null for no groups.
     pub groups_claim: Option<String>,
-    /// The prefix of group names; null for none.
+    /// The prefix of group names, or `-` for none; null without `groups_claim`.
     pub groups_prefix: Option<String>,
     /// Claims that every token must have, with their values.
     #[serde(default)]
@@ -192,8 +192,9 @@ pub struct Backup {
     /// The times of the backups as a systemd calendar event, or `off` for no timer.
     #[serde(default = "crate::defaults::backup_schedule")]
     pub schedule: String,
-    /// Encrypted copies outside the cluster's machines; absent for none.
+    /// Encrypted copies outside the cluster's machines. A single control plane needs them, or `off`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<crate::schema::OrOff<Offsite>>"))]
     pub offsite: Option<Offsite>,
 }
 

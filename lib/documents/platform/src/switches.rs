@@ -1,4 +1,4 @@
-//! The keys whose presence switches a protection on.
+//! The keys that switch a protection on or off.
 
 use yaml::Protection;
 
@@ -6,21 +6,21 @@ const NETWORKS: &str = "[10.1.0.0/16]";
 
 #[rustfmt::skip]
 pub(crate) const PROTECTIONS: [Protection; 29] = [
-    Protection::new("firewall", "{}", "the hosts get no firewall"),
+    Protection::by_default("firewall", "{}", "the hosts get no firewall"),
     Protection::new("firewall.open.*.allow", NETWORKS, "the port is open to every network"),
     Protection::new("load_balancing.listeners.*.allow", NETWORKS, "the listener admits every network"),
     Protection::new("hardening", "{}", "the hosts are not hardened"),
     Protection::new("tls", "{cert_file: /etc/bareplane/site.crt, key: file:/etc/bareplane/site.key}", "no add-on gets your certificate"),
-    Protection::new("cluster.encryption", "{}", "Secrets are stored unencrypted"),
-    Protection::new("cluster.audit", "{}", "the API server writes no audit log"),
-    Protection::new("cluster.pod_security", "baseline", "privileged pods are admitted"),
-    Protection::new("cluster.kubelet_certificates", "verified", "the kubelets' certificates are not verified"),
+    Protection::by_default("cluster.encryption", "{}", "Secrets are stored unencrypted"),
+    Protection::by_default("cluster.audit", "{}", "the API server writes no audit log"),
+    Protection::by_default("cluster.pod_security", "baseline", "privileged pods are admitted"),
+    Protection::by_default("cluster.kubelet_certificates", "verified", "the kubelets' certificates are not verified"),
     Protection::new("cluster.cni.wireguard", "true", "traffic between pods is not encrypted"),
     Protection::new("cluster.oidc.required_claims", "{hd: example.org}", "every token of the issuer for this client is accepted"),
     Protection::new("cluster.node_groups.*.taints", "[dedicated:NoSchedule]", "any pod may run on these nodes"),
-    Protection::new("cluster.backup", "{}", "no backups are scheduled"),
+    Protection::new("cluster.backup", "{}", "each control plane keeps seven daily backups"),
     Protection::new("cluster.backup.offsite", "{url: /mnt/backups, recipients_file: /etc/bareplane/backup.pub}", "backups stay on the control planes"),
-    Protection::new("cluster.certificate_renewal", "{}", "no timer renews the certificates"),
+    Protection::by_default("cluster.certificate_renewal", "{}", "no timer renews the certificates"),
     Protection::new("maintenance.check", "{command: /usr/local/bin/check-site}", "a roll does not wait for your check"),
     Protection::new("logins.kafka", "{user: app, password: env:KAFKA_PASSWORD}", "Kafka is used without a login"),
     Protection::new("monitoring", "{psk: env:ZABBIX_PSK}", "the hosts are not monitored"),

@@ -38,7 +38,7 @@ pub use explain::DocumentKind;
 pub use field::{Field, MappingReader};
 pub use parse::{MAX_BYTES, parse, parse_all, parse_with_limit};
 pub use problem::{Problem, Problems};
-pub use protection::{Protection, add_protection_hints, empty_protections};
+pub use protection::{Protection, add_protection_hints, refuse_empty_protections};
 pub use suggest::closest;
 pub use tree::{Entry, Node, Value};
 pub use write::{flow_scalar, write};

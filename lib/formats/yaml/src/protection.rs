@@ -1,10 +1,10 @@
 //! Keys whose presence switches a protection on.
 //!
 //! A key without a value is null, and null counts as absent. So `firewall:` above a comment looks like a firewall,
-//! but is none.
+//! but would be none. Such a key is refused.
 
-use crate::parse::{join_path, parse};
-use crate::problem::Problem;
+use crate::parse::join_path;
+use crate::problem::{Problem, Problems};
 use crate::tree::{Entry, Node, Value};
 
 /// A key that switches a protection on.
@@ -16,18 +16,26 @@ pub struct Protection {
     pub example: &'static str,
     /// The consequence of leaving the key out, such as `the hosts get no firewall`.
     pub without: &'static str,
+    /// Whether it is on without its key, and off only with the value `off`.
+    pub is_default: bool,
 }
 
 impl Protection {
     /// Creates a protection from its fields, in their order.
     pub const fn new(path: &'static str, example: &'static str, without: &'static str) -> Self {
-        Self { path, example, without }
+        Self { path, example, without, is_default: false }
+    }
+
+    /// Creates a protection that is on without its key.
+    pub const fn by_default(path: &'static str, example: &'static str, without: &'static str) -> Self {
+        Self { path, example, without, is_default: true }
     }
 
     fn hint(&self, key: &str) -> String {
+        let other_way = if self.is_default { "give it the value off" } else { "remove the key" };
         format!(
-            "to switch it on, write for example `{key}: {}`; to leave it off, remove the key",
-            self.example
+            "to switch it on, write for example `{key}: {}`; otherwise {other_way}, and {}",
+            self.example, self.without
         )
     }
 
@@ -39,27 +47,26 @@ impl Protection {
     }
 }
 
-/// Returns a warning for each protection whose key has no value. JSON gets none: programs write null for every
+/// Adds a problem for each protection whose key has no value. JSON gets none: programs write null for every
 /// absent key.
-pub fn empty_protections(text: &str, protections: &[Protection]) -> Vec<Problem> {
-    let is_json = serde_json::from_str::<serde_json::Value>(text).is_ok();
-    let (false, Ok(tree)) = (is_json, parse(text)) else { return Vec::new() };
-    let mut warnings = Vec::new();
+pub fn refuse_empty_protections(text: &str, tree: &Node, protections: &[Protection], problems: &Problems) {
+    if serde_json::from_str::<serde_json::Value>(text).is_ok() {
+        return;
+    }
+
     for protection in protections {
-        for (path, entry) in protection.entries(&tree) {
+        for (path, entry) in protection.entries(tree) {
             if entry.node.value == Value::Null {
-                warnings.push(Problem {
+                problems.push(Problem {
                     line: entry.line,
                     column: entry.column,
                     path,
-                    message: format!("has no value, so {}", protection.without),
+                    message: "has no value".to_owned(),
                     hint: Some(protection.hint(&entry.key)),
                 });
             }
         }
     }
-    warnings.sort();
-    warnings
 }
 
 /// Adds an example to each problem of a protection that is written as a switch, such as `firewall: true`.
@@ -115,25 +122,27 @@ fn collect_entries<'a>(node: &'a Node, path: &str, pattern: &[&str], found: &mut
 mod tests {
     use super::*;
 
-    fn warned_paths(pattern: &'static str, text: &str) -> Vec<String> {
-        let warnings = empty_protections(text, &[Protection::new(pattern, "{}", "it is off")]);
-        warnings.into_iter().map(|warning| warning.path).collect()
+    fn refused_paths(pattern: &'static str, text: &str) -> Vec<String> {
+        let problems = Problems::default();
+        let protections = [Protection::new(pattern, "{}", "it is off")];
+        refuse_empty_protections(text, &crate::parse(text).unwrap(), &protections, &problems);
+        problems.into_sorted().into_iter().map(|problem| problem.path).collect()
     }
 
     #[test]
     fn warns_only_of_a_key_that_is_present_and_null() {
         for text in ["lock:\n  # pin: 7\n", "lock: ~", "lock: null", "{lock: }"] {
-            assert_eq!(warned_paths("lock", text), ["lock"], "{text}");
+            assert_eq!(refused_paths("lock", text), ["lock"], "{text}");
         }
         for text in ["door:", "lock: {}", "door: {lock: }", r#"{"lock": null}"#] {
-            assert!(warned_paths("lock", text).is_empty(), "{text}");
+            assert!(refused_paths("lock", text).is_empty(), "{text}");
         }
     }
 
     #[test]
     fn wildcards_match_keys_and_items() {
         let text = "doors: [{lock: 1}, {lock: , inner: {a.b: {lock: }}}]";
-        assert_eq!(warned_paths("doors.*.lock", text), ["doors[1].lock"]);
-        assert_eq!(warned_paths("doors.**.lock", text), ["doors[1].lock", "doors[1].inner.a.b.lock"]);
+        assert_eq!(refused_paths("doors.*.lock", text), ["doors[1].lock"]);
+        assert_eq!(refused_paths("doors.**.lock", text), ["doors[1].lock", "doors[1].inner.a.b.lock"]);
     }
 }

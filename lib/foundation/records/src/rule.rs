@@ -18,6 +18,7 @@ pub struct Rule {
     check: &'static str,
     severity: Severity,
     why: &'static str,
+    failure: Option<&'static str>,
     fix: Option<&'static str>,
     reference: Option<&'static str>,
 }
@@ -25,7 +26,13 @@ pub struct Rule {
 impl Rule {
     /// Defines a check of `tool`, without a fix. `why` explains in one sentence why the check matters.
     pub const fn new(tool: &'static str, check: &'static str, severity: Severity, why: &'static str) -> Self {
-        Self { tool, check, severity, why, fix: None, reference: None }
+        Self { tool, check, severity, why, failure: None, fix: None, reference: None }
+    }
+
+    /// Sets the words for what has happened if the check does not pass. They take the place of its reason.
+    #[must_use]
+    pub const fn failure(self, failure: &'static str) -> Self {
+        Self { failure: Some(failure), ..self }
     }
 
     /// Sets the fix to recommend if the check fails or warns.
@@ -49,7 +56,7 @@ impl Rule {
             check: self.check.to_owned(),
             status,
             severity: self.severity,
-            why: self.why.to_owned(),
+            why: self.failure.filter(|_| needs_fix).unwrap_or(self.why).to_owned(),
             fix: self.fix.filter(|_| needs_fix).map(str::to_owned),
             reference: self.reference.map(str::to_owned),
             ..Finding::default()

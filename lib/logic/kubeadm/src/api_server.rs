@@ -58,7 +58,7 @@ fn oidc_flags(oidc: &Oidc) -> Vec<(&str, String)> {
         ("oidc-username-claim", oidc.username_claim.clone()),
         ("oidc-username-prefix", oidc.username_prefix.clone()),
         ("oidc-groups-claim", oidc.groups_claim.clone()),
-        ("oidc-groups-prefix", oidc.groups_prefix.clone()),
+        ("oidc-groups-prefix", oidc.groups_prefix.clone().filter(|prefix| prefix != platform::NO_PREFIX)),
         ("oidc-signing-algs", algorithms),
     ];
     let claims =
@@ -117,7 +117,9 @@ pub(crate) fn check_no_repeated_flag(flags: &[(&str, String)], merged_args: &Val
     for name in flags.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>() {
         let own_count = flags.iter().filter(|(other, _)| *other == name).count();
         if merged_args.iter().filter(|arg| arg["name"] == name).count() > own_count {
-            return invalid(format!("--{name} is set by the platform document and by an extra document"));
+            return invalid(format!(
+                "--{name} is set by the platform document and by an extra document: move it to the flags of the former"
+            ));
         }
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use cidr::Family;
-use platform::{Flags, Host, Platform, Role, Taint};
+use platform::{Flags, Host, PROFILING, Platform, Role, TOKEN_EXTENSION, Taint};
 use records::{Action, Change};
 use serde_json::{Map, Value, json};
 
@@ -60,7 +60,11 @@ impl ApiVersion {
 
 /// Lists a component's flags for [`ApiVersion::extra_args`].
 pub(crate) fn flag_list(flags: &Flags) -> Vec<(&str, String)> {
-    flags.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
+    // `true` is their default in Kubernetes, and how a document keeps a cluster that runs without them as it is.
+    let is_omitted =
+        |name: &str, value: &str| [PROFILING, TOKEN_EXTENSION].contains(&name) && value == "true";
+    let flags = flags.iter().filter(|(name, value)| !is_omitted(name, value));
+    flags.map(|(name, value)| (name.as_str(), value.clone())).collect()
 }
 
 /// Converts the duration of a command-line option to hours.

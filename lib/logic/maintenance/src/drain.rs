@@ -53,14 +53,29 @@ pub fn evictable_pods(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
     pods.iter().filter(|pod| is_evictable(pod))
 }
 
+fn format_pods(pods: &[&Pod]) -> String {
+    let names: Vec<_> = pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
+    let others = if pods.len() > 5 { format!(" and {} more", pods.len() - 5) } else { String::new() };
+    format!("{}{others}", names.join(", "))
+}
+
+/// Checks that no running pod would lose the files of an emptyDir volume.
+pub fn check_no_empty_dirs(pods: &[Pod]) -> Result<(), Refusal> {
+    let has_files =
+        |pod: &&Pod| !pod.is_finished() && pod.spec.volumes.iter().any(|volume| volume.empty_dir.is_some());
+    let losing: Vec<_> = evictable_pods(pods).filter(has_files).collect();
+    if losing.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::guard(format!(
+        "these pods would lose the files in their emptyDir volumes: {}",
+        format_pods(&losing)
+    ))
+    .with_hint("move the pods yourself, or set maintenance.drain.delete_emptydir_data to true"))
+}
+
 /// Checks that the node's pods can be evicted, and that each will be recreated.
 pub fn check_evictable(host_name: &str, node: &Node, pods: &[Pod]) -> Result<(), Refusal> {
-    let format_pods = |pods: &[&Pod]| {
-        let pod_names: Vec<_> = pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
-        let overflow_note =
-            if pods.len() > 5 { format!(" and {} more", pods.len() - 5) } else { String::new() };
-        format!("{}{overflow_note}", pod_names.join(", "))
-    };
     let pods_to_evict: Vec<_> = evictable_pods(pods).collect();
     if node.is_unreachable() && !pods_to_evict.is_empty() {
         return Err(Refusal {
@@ -102,7 +117,7 @@ pub fn set_schedulable(
     api.patch::<Node>(&Node::path(node), &patch, deadline).map(drop)
 }
 
-/// Requests the removal of each evictable pod of a node. The caller repeats this until none remains.
+/// Requests the removal of each evictable pod of a node that the selector matches. The caller repeats this until none remains.
 /// `request_deadline` is called once for each request.
 ///
 /// # Errors
@@ -110,10 +125,14 @@ pub fn set_schedulable(
 pub fn remove_pods(
     api: &Client,
     node: &str,
+    selector: Option<&str>,
     removal: Removal,
     request_deadline: impl Fn() -> Instant,
 ) -> kubernetes::Result<Round> {
-    remove_listed(api, &list_pods(api, node, request_deadline())?, removal, request_deadline)
+    let labels = selector.map_or_default(|selector| format!("&{}", kubernetes::label_query(selector)));
+    let query = format!("fieldSelector=spec.nodeName%3D{node}{labels}");
+    let pods: Vec<Pod> = api.list("/api/v1/pods", &query, request_deadline())?;
+    remove_listed(api, &pods, removal, request_deadline)
 }
 
 /// Like [`remove_pods`], for the evictable ones among these pods.

@@ -33,6 +33,7 @@ mod modules;
 pub mod package_manager;
 mod packages;
 mod reboot;
+pub mod registry_logins;
 mod search_path;
 mod security;
 mod swap;

@@ -1,5 +1,7 @@
 //! The records of the document that was applied to a cluster, and of the changes since.
 
+use std::collections::BTreeMap;
+
 use host_records::ChangeClass;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +16,10 @@ pub struct AppliedDocument {
     pub serial: u64,
     /// The text of the platform document. An add-on's value that may be secret is `redacted:` and a digest.
     pub document: String,
+    /// The keys of the defaults that the document implies, but that the run left off. Null in a record of release
+    /// 0.3.0, which knew none of them.
+    #[serde(default)]
+    pub held_defaults: Option<Vec<String>>,
     /// The text of its lock file; null if it had none.
     pub lock: Option<String>,
     /// The operator, as USER@HOST.
@@ -39,6 +45,24 @@ impl AppliedDocument {
     pub const PATH: &str = "/var/lib/bareplane/applied.json";
     /// The format that this release reads and writes.
     pub const VERSION: u32 = 1;
+}
+
+/// The operator's directory at the last apply that succeeded. Each control plane and each backup has a copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppliedDirectory {
+    /// The version of this format: 1.
+    pub version: u32,
+    /// The content of each file in base64, by its path from the document's directory.
+    pub files: BTreeMap<String, String>,
+}
+
+impl AppliedDirectory {
+    /// The file on the control planes.
+    pub const PATH: &str = "/var/lib/bareplane/directory.json";
+    /// The format that this release reads and writes.
+    pub const VERSION: u32 = 1;
+    /// The folder that has the files from outside the document's directory, under their absolute paths.
+    pub const OUTSIDE: &str = "outside";
 }
 
 /// The change of one key by a run.

@@ -19,7 +19,7 @@ pub mod rotation;
 mod ssh;
 
 pub use access::Access;
-pub use applied::{AppliedChange, AppliedDocument, ChangeSummary};
+pub use applied::{AppliedChange, AppliedDirectory, AppliedDocument, ChangeSummary};
 pub use calico::{CalicoSetting, CalicoState};
 pub use certificate::Certificate;
 pub use credentials::Credentials;

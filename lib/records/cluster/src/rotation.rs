@@ -24,4 +24,20 @@ pub struct RotationKeys {
     /// The new key that signs tokens.
     #[serde(default)]
     pub private_token_key: String,
+    /// The CAs of the front proxy and of etcd, as far as the cluster has their keys.
+    #[serde(default)]
+    pub other_authorities: Vec<Authority>,
+}
+
+/// A CA that only the control planes know.
+#[derive(Serialize, Deserialize)]
+pub struct Authority {
+    /// The path of its files from the certificates' directory, without an ending.
+    pub name: String,
+    /// The certificates that the cluster trusted before.
+    pub old_certificates: String,
+    /// The new certificate.
+    pub certificate: String,
+    /// Its key.
+    pub private_key: String,
 }

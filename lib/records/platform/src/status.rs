@@ -30,9 +30,12 @@ pub struct HistoryEntry {
     pub host: String,
     /// The command that made the change.
     pub tool: String,
+    /// The operator of a flow, as USER@HOST; null for the change of a single command.
+    #[serde(default)]
+    pub by: Option<String>,
     /// The number of the journal; null if the command does not number them.
     pub journal: Option<u64>,
-    /// The state: `done`, `undone`, `rolled-back`, `unconfirmed`, or `interrupted`.
+    /// The state: `done`, `undone`, `rolled-back`, `unconfirmed`, `failed`, or `interrupted`, which a running flow has too.
     pub state: String,
     /// The files, settings, objects or operations.
     pub changes: Vec<String>,

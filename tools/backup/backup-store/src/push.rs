@@ -19,8 +19,7 @@ use crate::store::Store;
 const MARKER: &str = ".offsite";
 
 pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &mut Out) -> Result<()> {
-    let (cluster, dir) =
-        (&platform.cluster.name, PathBuf::from(platform.cluster.backup.clone().unwrap_or_default().dir));
+    let (cluster, dir) = (&platform.cluster.name, PathBuf::from(&platform.cluster.backup.dir));
     let marker = dir.join(MARKER);
     let _lock = Lock::acquire_blocking(&marker.with_extension("lock")).context("locking the backups")?;
     if let Store::Directory(path) = store {

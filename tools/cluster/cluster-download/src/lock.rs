@@ -23,7 +23,7 @@ pub(crate) struct Lock {
 
 impl Lock {
     pub(crate) fn read(path: PathBuf) -> Result<Self> {
-        let content = if path.exists() {
+        let content = if path.metadata().is_ok_and(|file| file.len() > 0) {
             let bytes = files::read_versioned(&path, VERSION).context("reading the lock file")?;
             serde_json::from_slice(&bytes).invalid(format!("reading {}", path.display()))?
         } else {

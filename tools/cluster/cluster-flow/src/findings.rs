@@ -81,6 +81,22 @@ impl Run {
         self.findings.missing.push(self.finding(host, check, why, fix));
     }
 
+    /// Refuses an apply for a danger, unless `--accept` or the document has its name. Then it is a warning.
+    pub(crate) fn add_danger(&mut self, name: &str, mut finding: HostFinding) {
+        if self.platform().accepts(name) {
+            finding.status = Status::Warn;
+            finding.severity = Severity::Medium;
+            self.report.records(&[finding]);
+            return;
+        }
+
+        let advice = finding.fix.take().map_or_default(|fix| fix + "; ");
+        finding.fix =
+            Some(format!("{advice}to go on all the same, add `--accept {}`", quoting::shell_word(name)));
+        finding.status = Status::Fail;
+        self.findings.missing.push(finding);
+    }
+
     /// Prints a finding that neither stops the run nor changes its status.
     pub(crate) fn warn(&mut self, host: &str, check: &str, why: impl Display, fix: impl Display) {
         let mut finding = self.finding(host, check, why, fix);

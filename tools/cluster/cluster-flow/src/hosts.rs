@@ -92,6 +92,11 @@ impl Hosts {
         Ok(hosts)
     }
 
+    /// Returns a set of one host that is not in the document.
+    pub(crate) fn of_entry(entry: HostEntry) -> Self {
+        Self(vec![Rc::new(Host { entry, is_selected: false, state: None })])
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Host> {
         self.0.iter().map(Rc::as_ref)
     }

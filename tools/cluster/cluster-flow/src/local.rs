@@ -37,10 +37,14 @@ impl WorkDir {
         let parent = Some(std::env::temp_dir()).filter(|parent| parent.as_os_str().len() <= MAX_PARENT_BYTES);
         let dir = private_dir(parent.as_deref().unwrap_or(Path::new("/tmp")), DIR_PREFIX)?;
         let mut work = Self { dir, originals: BTreeMap::new() };
-        work.write_copy(SNAPSHOT, document.local_text.as_bytes(), &document.path)?;
-        work.write_copy(VERBATIM_COPY, document.text.as_bytes(), &document.path)?;
-        work.write_copy(&HostFile::document().local_name(), document.host_text.as_bytes(), &document.path)?;
+        work.write_document(document)?;
         Ok(work)
+    }
+
+    pub(crate) fn write_document(&mut self, document: &Document) -> cli::Result<()> {
+        self.write_copy(SNAPSHOT, document.local_text.as_bytes(), &document.path)?;
+        self.write_copy(VERBATIM_COPY, document.text.as_bytes(), &document.path)?;
+        self.write_copy(&HostFile::document().local_name(), document.host_text.as_bytes(), &document.path)
     }
 
     /// Returns random letters and digits that identify the run.

@@ -35,6 +35,9 @@ pub(crate) struct HostState {
     /// The API's `HOST:PORT` in the node's kubeconfig; empty without one.
     #[serde(default)]
     pub(crate) endpoint: String,
+    /// Some flags of the control plane, each as `POD--NAME=VALUE`, separated by spaces.
+    #[serde(default)]
+    flags: String,
     pub(crate) machine: Option<Machine>,
 }
 
@@ -47,6 +50,10 @@ impl HostState {
 }
 
 impl Host {
+    /// Returns the value of a flag that `host.sh state` reports, such as `scheduler--profiling`.
+    pub(crate) fn flag(&self, name: &str) -> Option<&str> {
+        self.state.as_ref()?.flags.split(' ').find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='))
+    }
     /// Whether this host has something that this optional part has installed.
     pub(crate) fn has_remains_of(&self, part: &str) -> bool {
         self.state.as_ref().is_some_and(|state| state.sections.split(' ').any(|name| name == part))

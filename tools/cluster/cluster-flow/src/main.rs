@@ -47,6 +47,12 @@
 //! Backups, bundles and kubeconfigs continue with the other hosts, and end with status 1;
 //! control planes with different CAs refuse a backup or kubeconfig until `--select` chooses.
 //!
+//! # Dangers
+//!
+//! A flow refuses what it finds would lose data, expose a secret, cause an outage or have no
+//! effect. The finding has a name for that one danger. `--accept NAME` lets this run go on;
+//! the key `accept` of bareplane-platform(5) does so for every run.
+//!
 //! # Selecting
 //!
 //! Each term of `--select` that matches no host is named. A flow that changes hosts refuses
@@ -82,6 +88,7 @@
 mod document;
 mod findings;
 mod flows;
+mod history;
 mod hosts;
 mod identity;
 mod local;

@@ -23,6 +23,8 @@ pub(crate) struct Options {
     pub(crate) become_root: bool,
     #[arg(long)]
     pub(crate) accept_new: bool,
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) accept: Vec<String>,
     #[arg(long)]
     pub(crate) commands: Option<String>,
     #[arg(long)]

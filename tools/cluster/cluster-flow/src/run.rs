@@ -6,10 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cli::Error;
-use platform::{Platform, Risk};
+use platform::{Platform, Risk, SafeDefault};
 
 use crate::document::Document;
 use crate::findings::Findings;
+use crate::history::History;
 use crate::hosts::{Failure, Hosts};
 use crate::local::WorkDir;
 use crate::options::{Options, option};
@@ -57,6 +58,7 @@ pub(crate) struct Run {
     pub(crate) system: Rc<dyn System>,
     pub(crate) report: Report,
     pub(crate) findings: Findings,
+    pub(crate) history: History,
     pub(crate) work: WorkDir,
     pub(crate) host_dirs: HostDirs,
     /// All hosts of the document, including those that are unavailable.
@@ -85,7 +87,7 @@ impl Run {
         max_risk: Risk,
         system: Rc<dyn System>,
     ) -> cli::Result<Self> {
-        let document = Document::read(&options.file)?;
+        let document = Document::read(&options.file, &options.accept)?;
         let platform = &document.platform;
         options.commands = options.commands.or_else(|| platform.defaults.commands.clone());
         let work = WorkDir::create(&document)?;
@@ -93,6 +95,7 @@ impl Run {
             flow: flow.to_owned(),
             report: Report::new(flow, &options, Rc::clone(&system)),
             findings: Findings::default(),
+            history: History::new(),
             host_dirs: HostDirs::new(work.id()),
             inventory: Hosts::from_document(platform, options.select.as_deref(), max_risk)?,
             left_out: BTreeMap::new(),
@@ -113,6 +116,15 @@ impl Run {
 
     pub(crate) fn platform(&self) -> &Platform {
         &self.document.platform
+    }
+
+    /// Leaves these implied defaults off for the rest of the run. No host may have the document yet.
+    pub(crate) fn hold_defaults(&mut self, defaults: Vec<SafeDefault>) -> cli::Result<()> {
+        if defaults.is_empty() {
+            return Ok(());
+        }
+        self.document = Rc::new(self.document.holding(defaults, &self.options.accept)?);
+        self.work.write_document(&self.document)
     }
 
     pub(crate) fn cluster(&self) -> String {
@@ -180,6 +192,7 @@ impl Run {
         if let Some((hosts, command)) = self.on_exit.take() {
             self.query(&hosts, &command).ok();
         }
+        self.note_end(status, outcome.is_ok());
         self.remove_host_dirs().ok();
         // A preflight that ends early still shows what it has found.
         self.report.records(&self.findings.missing);

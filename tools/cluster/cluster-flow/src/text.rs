@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use cluster_records::{ChangeSummary, RollHost};
+use cluster_records::{Access, ChangeSummary, RollHost};
+use records::NextStep;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -95,6 +96,21 @@ fn short_diff(diff: &str) -> Option<String> {
         |line: &&str| line.starts_with(['+', '-']) && !line.starts_with("+++ ") && !line.starts_with("--- ");
     let lines: Vec<_> = diff.lines().filter(is_changed).collect();
     (diff.len() < MAX_DIFF_BYTES && (1..=MAX_DIFF_LINES).contains(&lines.len())).then(|| lines.join("\n"))
+}
+
+fn describe_access(access: &Access) -> String {
+    let holder = match (&access.user, &access.group) {
+        (Some(user), Some(group)) => format!("{user}, through the group {group},"),
+        (Some(user), None) => user.clone(),
+        (None, group) => format!("the group {}", group.as_deref().unwrap_or_default()),
+    };
+    let role = access.role.as_ref().map_or("no role".to_owned(), |role| format!("the role {role}"));
+    let namespace =
+        access.binding.as_ref().and_then(|path| path.strip_prefix("rolebinding/")?.split_once('/'));
+    let scope = namespace.map_or_default(|(namespace, _)| format!(" in {namespace}"));
+    let end =
+        access.expires_at.as_ref().map_or_default(|time| format!("; the kubeconfig is valid until {time}"));
+    format!("{holder} has {role}{scope}{end}")
 }
 
 impl Renderer {
@@ -239,6 +255,24 @@ impl Renderer {
             "change-summary" => {
                 let summary: ChangeSummary = serde_json::from_str(line)?;
                 format!("{}: {}", summary.class, summary.keys.join(", "))
+            }
+            "cluster-access" => {
+                self.others += 1;
+                describe_access(&serde_json::from_str(line)?)
+            }
+            "etcd-backup" => {
+                let backup: Value = serde_json::from_str(line)?;
+                self.others += 1;
+                let mebibytes = backup["size_bytes"].as_u64().unwrap_or_default().div_ceil(1 << 20);
+                format!(
+                    "saved a backup of {mebibytes} MiB as {}",
+                    backup["path"].as_str().unwrap_or_default()
+                )
+            }
+            "next-step" => {
+                let step: NextStep = serde_json::from_str(line)?;
+                self.others += 1;
+                format!("next, on {}: `{}`: {}", step.on, step.command, step.why)
             }
             "ssh-result" => {
                 let result: HostResult = serde_json::from_str(line)?;

@@ -27,6 +27,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_mins(2);
 const MAX_ROUNDS: u32 = 4;
 
 const START_RULE: Rule = rule("pod-start", Severity::Critical, "a pod must start on every ready node")
+    .failure("a pod did not start on this node")
     .fix("kubectl -n kube-system get events, and the network plugin's pod on this node");
 pub(crate) const NOT_CHECKED: &str = "traffic-not-checked";
 const NOT_CHECKED_RULE: Rule = rule(NOT_CHECKED, Severity::Medium, "no traffic was sent from here")

@@ -7,12 +7,15 @@ use std::time::SystemTime;
 
 use backup_archive::{Metadata, NodeFile};
 use cli::{Context, Error};
-use cluster_records::AppliedDocument;
+use cluster_records::{AppliedDirectory, AppliedDocument};
 use kubeadm::NodeRoot;
 
 use crate::connect::ConnectArgs;
 
 const READING_NODE: &str = "reading this control plane's files";
+
+/// The files that cluster-up leaves, and may replace at any time.
+const RECORDS: [&str; 2] = [AppliedDocument::PATH, AppliedDirectory::PATH];
 
 #[derive(clap::Args)]
 pub(crate) struct BackupArgs {
@@ -59,12 +62,10 @@ impl BackupArgs {
             ..metadata
         };
         let mut files = kubeadm::backup::read_files(&node, &metadata).context(READING_NODE)?;
-        if let Some(text) = node.read_text(AppliedDocument::PATH).context(READING_NODE)? {
-            files.push(NodeFile {
-                path: AppliedDocument::PATH.into(),
-                mode: 0o600,
-                content: text.into_bytes(),
-            });
+        for path in RECORDS {
+            if let Some(text) = node.read_text(path).context(READING_NODE)? {
+                files.push(NodeFile { path: path.into(), mode: 0o600, content: text.into_bytes() });
+            }
         }
         Ok(ControlPlane { node, metadata, files })
     }
@@ -95,7 +96,7 @@ impl ControlPlane {
     /// Fails if a file has changed since it was read: the snapshot may need a key that the archive lacks.
     pub(crate) fn ensure_unchanged(&self, target: &Path) -> cli::Result<()> {
         let metadata = kubeadm::backup::metadata(&self.node).context(READING_NODE)?;
-        let keys = self.files.iter().filter(|file| file.path != AppliedDocument::PATH);
+        let keys = self.files.iter().filter(|file| !RECORDS.contains(&file.path.as_str()));
         if kubeadm::backup::read_files(&self.node, &metadata).context(READING_NODE)?.iter().eq(keys) {
             return Ok(());
         }

@@ -45,11 +45,13 @@
 //! ```
 //!
 //! `applied` prints the document that cluster-up(1) has applied last, with who applied it and how far the run got.
-//! It reads a backup, or else the control plane on which it runs:
+//! With `--out` it writes the operator's directory back: the document of the last apply that succeeded, its lock file,
+//! and the manifests, charts and other files that it names. Secrets and certificates that it names by a path are not
+//! among them. It reads a backup, or else the control plane on which it runs:
 //!
 //! ```sh
-//! $ ssh root@cp1 etcd-check applied | jq -j .document >platform.yaml
-//! $ etcd-check applied backup.tar | jq -j '.lock // ""' >platform.lock
+//! $ ssh root@cp1 etcd-check applied | jq -r .by
+//! $ etcd-check applied --out site backup.tar
 //! ```
 //!
 //! # Checks
@@ -79,7 +81,7 @@
 //! - `etcd.db`: the snapshot
 //! - `files/PATH`: the certificates directory with the CAs' private keys, and each
 //!   file that a flag of the API server names, such as `--encryption-provider-config`;
-//!   also the applied document
+//!   also the applied document and its directory
 //!
 //! With an archive, anyone can administer the cluster. The keys of a KMS provider are
 //! not in it.
@@ -204,6 +206,9 @@ enum Command {
         /// A backup [default: this control plane]
         #[arg(value_name = "FILE")]
         backup: Option<PathBuf>,
+        /// Write the document and its files into DIR instead, as they were at the last apply that succeeded
+        #[arg(long = "out", value_name = "DIR")]
+        directory: Option<PathBuf>,
     },
     /// Delete old backups
     Prune {
@@ -241,7 +246,7 @@ impl PruneArgs {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
@@ -267,7 +272,10 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
                 _ => Ok(answer),
             }
         }
-        Command::Applied { backup } => applied::print(backup.as_deref(), out),
+        Command::Applied { backup, directory: None } => applied::print(backup.as_deref(), out),
+        Command::Applied { backup, directory: Some(directory) } => {
+            applied::write_back(backup.as_deref(), directory, out)
+        }
         Command::Verify { files } => {
             let mut all_valid = true;
             for file in files {

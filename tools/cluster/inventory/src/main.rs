@@ -189,18 +189,22 @@ fn read_with_paths(file: &Input) -> cli::Result<Platform> {
     Ok(platform)
 }
 
-/// Reports the document's errors, and warns of what would stop a part of cluster-up or fail later.
+/// Reports the document's errors and dangers, and warns of what would stop a part of cluster-up or may fail later.
 fn validate(file: &Input) -> cli::Result {
-    let (problems, warnings) = file.parse_document(|text| {
-        platform::parse(text).map(|_| (platform::setup_problems(text), platform::warnings(text)))
-    })?;
-    for warning in warnings {
+    let text = file.parse_document(|text| platform::parse(text).map(|_| text.to_owned()))?;
+    for warning in platform::warnings(&text) {
         cli::warn(warning.to_string());
     }
-    for found in problems {
+    for found in platform::setup_problems(&text) {
         cli::warn(format!("cluster-up would refuse its part {}: {}", found.part, found.problem));
     }
-    Ok(Answer::Yes)
+
+    let dangers = platform::dangers(&text, &[]);
+    if dangers.is_empty() {
+        Ok(Answer::Yes)
+    } else {
+        Err(Error::invalid_all(format!("reading {file}"), dangers))
+    }
 }
 
 /// Warns of control planes that count as etcd members although the document does not give them that role.

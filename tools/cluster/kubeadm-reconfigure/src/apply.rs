@@ -8,6 +8,7 @@ use records::Status;
 use serde_json::{Map, Value, json};
 
 use crate::journal::{Files, Journal};
+use crate::load;
 use crate::plan::{self, ComponentChange, NodePlan};
 use crate::render::Renderer;
 use crate::request::{Request, Scope};
@@ -94,12 +95,29 @@ fn apply_component(
     }
     journal.store(&node.root, Scope::Node)?;
 
-    let reason = match restart::with_files(node, component, &change.files, timeout) {
+    let carries_writes = node.is_live && [Component::Etcd, Component::ApiServer].contains(&component);
+    let has_written = carries_writes && load::try_write(node).is_ok();
+    let mut outcome = restart::with_files(node, component, &change.files, timeout);
+    if has_written
+        && matches!(outcome, Ok(Outcome::Ready))
+        && let Err(error) = load::await_write(node, timeout)
+    {
+        outcome = Ok(Outcome::NotReady(error.to_string()));
+    }
+
+    let reason = match outcome {
         Ok(Outcome::Ready) => {
             update_labels(node, &journal.files, &change.files)?;
             node.root.write_text(&baseline_path, &baseline).context("recording the settings")?;
             Journal::remove(&node.root, Scope::Node)?;
             change.records.iter().try_for_each(|record| steps.out.emit(record))?;
+            // The new settings stay, since they may be a part of the cure.
+            if carries_writes
+                && !has_written
+                && let Err(error) = load::await_write(node, timeout)
+            {
+                return report_no_write(node, component, &error, steps);
+            }
             steps.done(component.name())?;
             return Ok(true);
         }
@@ -127,6 +145,21 @@ fn apply_component(
         .fix("correct the documents, and apply them again");
     steps.out.emit_findings(checker.findings)?;
     steps.failed(name, error)?;
+    Ok(false)
+}
+
+fn report_no_write(
+    node: &Request,
+    component: Component,
+    error: &cli::Error,
+    steps: &mut StepReporter,
+) -> cli::Result<bool> {
+    let mut checker = node.checker();
+    checker
+        .add_finding(component.name(), Status::Fail, format!("it has the new settings, but {error}"))
+        .fix("see `etcd-check check`; after NOSPACE, run `etcdctl alarm disarm`");
+    steps.out.emit_findings(checker.findings)?;
+    steps.failed(component.name(), "not-ready")?;
     Ok(false)
 }
 

@@ -101,13 +101,6 @@ impl ClusterPlan {
         plan.needs_upload = !uploaded.is_empty();
         let mut lost = if plan.needs_upload { lost_by_upload(node, &node_plan.desired)? } else { Vec::new() };
         lost.retain(|lost| differences[&Source::UploadedConfig].iter().all(|known| known.name != lost.name));
-        for Difference { name, current_value, .. } in &lost {
-            let value = current_value.as_deref().unwrap_or_default();
-            cli::warn_with_hint(
-                format!("the upload removes {name} ({value})"),
-                "to keep it, add it to the documents",
-            );
-        }
         for (object, is_kubelet) in [("configmap/kubeadm-config", false), ("configmap/kubelet-config", true)]
         {
             let mut differences = uploaded
@@ -137,6 +130,11 @@ impl ClusterPlan {
         for source in replaced.into_iter().filter(|_| !node.is_forced) {
             let manual = differences[&source].iter().filter(|difference| plan::is_manual(difference));
             manual.for_each(|difference| plan::refuse_loss(&mut checker, source, difference));
+        }
+        if !node.is_forced {
+            for difference in &lost {
+                plan::refuse_loss(&mut checker, Source::UploadedConfig, difference);
+            }
         }
         if node_plan.findings.iter().any(|finding| finding.check == "encryption" && finding.is_failing()) {
             check_control_planes_are_known(node, &client, &mut checker)?;

@@ -96,6 +96,7 @@ mod encryption;
 mod endpoint;
 mod journal;
 mod limits;
+mod load;
 mod plan;
 mod render;
 mod request;
@@ -144,7 +145,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -13,7 +13,7 @@ use crate::journal::{Files, Journal};
 use crate::render::{CERTIFICATES, Renderer};
 use crate::request::{Request, Scope, refuse};
 use crate::restart::Component;
-use crate::{endpoint, limits};
+use crate::{endpoint, limits, load};
 
 pub(crate) type Differences = BTreeMap<Source, Vec<Difference>>;
 
@@ -190,7 +190,7 @@ pub(crate) fn changed_settings<'a>(
 }
 
 /// Returns the directory on the node that holds etcd's data.
-fn etcd_data_dir(view: &NodeRoot) -> cli::Result<Option<String>> {
+pub(crate) fn etcd_data_dir(view: &NodeRoot) -> cli::Result<Option<String>> {
     let manifest = StaticPods::new(view).manifest(StaticPod::Etcd).context("reading etcd's manifest")?;
     Ok(manifest.and_then(|manifest| manifest.flag_file("--data-dir")))
 }
@@ -346,6 +346,7 @@ impl Planner<'_> {
                     && matches!(name, "--data-dir" | "volume etcd-data"))
                 {
                     self.check_setting(source, (name, before, after), refusals);
+                    self.check_load(source, (name, before, after), refusals)?;
                 }
                 let path = match (source.file(), name.strip_prefix("file ")) {
                     (_, Some(path)) => path.to_owned(),
@@ -433,6 +434,22 @@ impl Planner<'_> {
         } else if let Some(difference) = manual.filter(|_| !self.node.is_forced) {
             refuse_loss(refusals, source, difference);
         }
+    }
+
+    fn check_load(
+        &self,
+        source: Source,
+        setting @ (name, before, after): (&str, Option<&str>, Option<&str>),
+        refusals: &mut NodeChecker,
+    ) -> cli::Result<()> {
+        if let Some(obstacle) = load::obstacle(self.node, source, setting)? {
+            let finding = refuse(refusals, source.check_name(), format!("{name} is too low: {obstacle}"))
+                .fix("raise it, or first reduce the load");
+            finding.file = source.file();
+            finding.current = before.map(str::to_owned);
+            finding.want = after.map(str::to_owned);
+        }
+        Ok(())
     }
 
     /// Refuses to drop patches, and to restart a pod that a second manifest keeps running.

@@ -212,6 +212,7 @@ fn error_line(log: &[u8]) -> Option<String> {
     let markers = [
         "Error: ",
         "command failed",
+        "Failed to start ",
         "flag provided but not defined",
         "invalid value",
         "\"fatal\"",
@@ -232,6 +233,7 @@ fn restart_kubelet(node: &Request, stop: &StopSignal, timeout: Duration) -> cli:
     };
     let url = kubelet_probe_url(node)?;
     let client = http_client::Client::new(&http_client::Options::default()).context("probing the kubelet")?;
+    let started_at = Instant::now();
     if run("systemctl", &["restart", "kubelet"]).is_none() {
         return Ok(Outcome::NotReady("`systemctl restart kubelet` failed".to_owned()));
     }
@@ -254,14 +256,21 @@ fn restart_kubelet(node: &Request, stop: &StopSignal, timeout: Duration) -> cli:
         }
         let reason = "it does not answer its health check".to_owned();
         if restart_count() + 1 >= earlier_restarts + MAX_STARTS {
-            let log =
-                run("journalctl", &["--unit=kubelet", "--lines=2000", "--output=cat"]).unwrap_or_default();
-            Probe::Crashing(error_line(&log).unwrap_or(reason))
+            Probe::Crashing(reason)
         } else {
             Probe::Waiting(reason)
         }
     });
-    outcome.ok_or_else(|| Error::unavailable("starting the kubelet", "interrupted"))
+
+    match outcome {
+        None => Err(Error::unavailable("starting the kubelet", "interrupted")),
+        Some(Outcome::Ready) => Ok(Outcome::Ready),
+        Some(Outcome::NotReady(reason)) => {
+            let since = format!("--since=-{}s", started_at.elapsed().as_secs() + 1);
+            let log = run("journalctl", &["--unit=kubelet", &since, "--output=cat"]).unwrap_or_default();
+            Ok(Outcome::NotReady(error_line(&log).unwrap_or(reason)))
+        }
+    }
 }
 
 /// Returns the URL of the kubelet's health check; `None` if it is switched off.

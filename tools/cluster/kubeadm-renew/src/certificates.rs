@@ -76,14 +76,14 @@ pub(crate) struct DueCertificate {
     pub(crate) sha256: String,
 }
 
-/// Returns the certificates and kubeconfigs that the cluster's CA has issued to this control plane.
-pub(crate) fn issued_by_cluster_ca(node: &Node) -> cli::Result<Vec<DueCertificate>> {
+/// Returns the certificates and kubeconfigs that these CAs have issued to this control plane.
+pub(crate) fn issued_by(node: &Node, authorities: &[&str]) -> cli::Result<Vec<DueCertificate>> {
     let mut findings = Vec::new();
     let mut due = find_due(node, Scope::All, SystemTime::now(), &mut findings)?;
     if let Some(finding) = findings.iter().find(|finding| finding.check == "unreadable") {
         return Err(cli::Error::invalid(format!("reading {}", finding.target), &finding.why));
     }
-    due.retain(|due| RENEWABLE.iter().any(|(name, _, ca)| (*name, *ca) == (due.name, "ca")));
+    due.retain(|due| RENEWABLE.iter().any(|(name, _, ca)| *name == due.name && authorities.contains(ca)));
     Ok(due)
 }
 

@@ -73,7 +73,7 @@ impl<'a> Issuer<'a> {
         Ok([certificate, key].concat())
     }
 
-    /// Creates a CA and a key for tokens, with the cluster's algorithm. Returns their directory.
+    /// Creates the CAs and a key for tokens, with the cluster's algorithm. Returns their directory.
     pub(crate) fn create_authority(&self) -> cli::Result<String> {
         let (directory, config) = (format!("{STATE_DIR}/new"), format!("{STATE_DIR}/new/kubeadm.yaml"));
         // kubeadm would keep the files of an interrupted run.
@@ -83,8 +83,9 @@ impl<'a> Issuer<'a> {
             String::from_utf8_lossy(&self.node.read(&self.offline_config)?.unwrap_or_default()).into_owned();
         let text = text.replace(&format!("{:?}", self.node.certificates_dir), &format!("{directory:?}"));
         self.node.write(&config, text.as_bytes(), 0o600)?;
-        self.run(&["init", "phase", "certs", "ca", "--config", &config])?;
-        self.run(&["init", "phase", "certs", "sa", "--config", &config])?;
+        for phase in ["ca", "front-proxy-ca", "etcd-ca", "sa"] {
+            self.run(&["init", "phase", "certs", phase, "--config", &config])?;
+        }
         Ok(directory)
     }
 

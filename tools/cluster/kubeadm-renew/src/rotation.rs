@@ -1,4 +1,4 @@
-//! Replaces the cluster's CA and the key that signs the service accounts' tokens, one phase at a time.
+//! Replaces the CAs of the cluster, of its front proxy and of etcd, and the key that signs the service accounts' tokens, one phase at a time.
 //!
 //! All nodes finish a phase before any starts the next, so no certificate is used before its peers trust the CA. A
 //! phase writes its files whole, and is repeated after an interruption.
@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 use cli::{Answer, Context, Error, Out, StepReporter};
-use cluster_records::rotation::{CREDENTIALS_FILE, KEYS_FILE, RotationKeys};
+use cluster_records::rotation::{Authority, CREDENTIALS_FILE, KEYS_FILE, RotationKeys};
 use data_encoding::BASE64;
 use kubeadm::static_pod::{Manifest, StaticPod, restart_kubelet};
 use kubeadm::{KUBECONFIGS, KUBELET_CONF};
@@ -26,6 +26,9 @@ const SIGNER_FILE: &str = "ca-signer.crt";
 const SIGNER_FLAG: &str = "--cluster-signing-cert-file";
 const RESTARTED_PODS: [StaticPod; 3] =
     [StaticPod::ApiServer, StaticPod::ControllerManager, StaticPod::Scheduler];
+
+pub(crate) const FRONT_PROXY_CA: &str = "front-proxy-ca";
+const ETCD_CA: &str = "etcd/ca";
 
 const NEEDS_CREDENTIALS: Rule =
     Rule::new(TOOL, "kubelet-locked-out", Severity::High, "the kubelet needs a certificate of the new CA")
@@ -62,7 +65,27 @@ pub(crate) fn start(node: &Node, kubeadm: &Path) -> cli::Result<Vec<u8>> {
     read(&node.pki_path("ca.key"))?;
     let directory = Issuer::new(node, kubeadm)?.create_authority()?;
     let new = |name: &str| read(&format!("{directory}/{name}"));
+    let mut other_authorities = Vec::new();
+    for name in [FRONT_PROXY_CA, ETCD_CA] {
+        let has_key = node.read(&node.pki_path(&format!("{name}.key")))?.is_some();
+        let is_external_etcd = name == ETCD_CA && !node.installed_pods.contains(&StaticPod::Etcd);
+        if !has_key || is_external_etcd {
+            cli::warn_with_hint(
+                format!("{name} is an external CA, and stays"),
+                "replace it where it is kept",
+            );
+            continue;
+        }
+        other_authorities.push(Authority {
+            name: name.to_owned(),
+            old_certificates: read(&node.pki_path(&format!("{name}.crt")))?,
+            certificate: new(&format!("{name}.crt"))?,
+            private_key: new(&format!("{name}.key"))?,
+        });
+    }
+
     let keys = RotationKeys {
+        other_authorities,
         old_ca: read(&node.pki_path("ca.crt"))?,
         old_token_key: read(&node.pki_path("sa.pub"))?,
         ca: new("ca.crt")?,
@@ -118,10 +141,11 @@ impl<'a> Rotation<'a> {
             return Ok(Answer::Yes);
         }
         let (node, keys) = (self.node, &self.keys);
-        let both = |first: &str, second: &str| format!("{}\n{second}", first.trim_end());
+
         match self.phase {
             Phase::Trust => {
                 self.set_signer(Some(first_certificate(&keys.old_ca)))?;
+                self.trust_others(|ca| both(&ca.old_certificates, &ca.certificate))?;
                 self.trust(&both(&keys.old_ca, &keys.ca), &both(&keys.old_token_key, &keys.token_key))?;
             }
             Phase::Pods => {
@@ -136,7 +160,10 @@ impl<'a> Rotation<'a> {
                 let missing = || Error::invalid(format!("reading {CREDENTIALS_FILE}"), "no such file");
                 kubelet::replace_certificates(node, &node.read(CREDENTIALS_FILE)?.ok_or_else(missing)?)?;
             }
-            Phase::Distrust => self.trust(&keys.ca, &keys.token_key)?,
+            Phase::Distrust => {
+                self.trust_others(|ca| ca.certificate.clone())?;
+                self.trust(&keys.ca, &keys.token_key)?;
+            }
             Phase::Objects => rotation_objects::replace(node, keys, deadline, out)?,
         }
         if node.is_live && self.phase != Phase::Objects {
@@ -168,6 +195,15 @@ impl<'a> Rotation<'a> {
         Ok(())
     }
 
+    /// Writes the certificates that a control plane is to trust in place of each of its other CAs.
+    fn trust_others(&self, certificates: impl Fn(&Authority) -> String) -> cli::Result<()> {
+        for authority in &self.keys.other_authorities {
+            let path = self.node.pki_path(&format!("{}.crt", authority.name));
+            self.node.write(&path, certificates(authority).as_bytes(), 0o644)?;
+        }
+        Ok(())
+    }
+
     fn sign(&self, authorities: &str, token_keys: &str, kubeadm: &Path) -> cli::Result<()> {
         let (node, keys) = (self.node, &self.keys);
         if keys.private_ca_key.is_empty() {
@@ -178,9 +214,20 @@ impl<'a> Rotation<'a> {
         node.write(&node.pki_path("ca.key"), keys.private_ca_key.as_bytes(), 0o600)?;
         node.write(&node.pki_path("sa.key"), keys.private_token_key.as_bytes(), 0o600)?;
         self.set_signer(Some(&keys.ca))?;
+
+        self.trust_others(|ca| both(&ca.certificate, &ca.old_certificates))?;
+        let mut names = vec!["ca"];
+        for authority in &keys.other_authorities {
+            node.write(
+                &node.pki_path(&format!("{}.key", authority.name)),
+                authority.private_key.as_bytes(),
+                0o600,
+            )?;
+            names.push(&authority.name);
+        }
         let issuer = Issuer::new(node, kubeadm)?;
         let options = issuer.renewal_options();
-        for due in certificates::issued_by_cluster_ca(node)? {
+        for due in certificates::issued_by(node, &names)? {
             issuer.renew(&due, options)?;
             // kubeadm leaves only that certificate in a kubeconfig.
             self.trust(authorities, token_keys)?;
@@ -210,12 +257,18 @@ impl<'a> Rotation<'a> {
     fn restart(&self, deadline: Instant) -> cli::Result<()> {
         let node = self.node;
         if node.api_server.is_some() && [Phase::Trust, Phase::Sign, Phase::Distrust].contains(&self.phase) {
-            node.pods().stop(&RESTARTED_PODS, deadline).context("stopping the static pods")?;
+            // etcd reads its CAs only when it starts.
+            let mut pods = RESTARTED_PODS.to_vec();
+            if self.keys.other_authorities.iter().any(|authority| authority.name == ETCD_CA) {
+                pods.push(StaticPod::Etcd);
+            }
+
+            node.pods().stop(&pods, deadline).context("stopping the static pods")?;
             if self.phase == Phase::Distrust {
                 self.set_signer(None)?;
                 node.remove(&node.pki_path(SIGNER_FILE))?;
             }
-            node.pods().start(&RESTARTED_PODS, deadline).context("starting the static pods")?;
+            node.pods().start(&pods, deadline).context("starting the static pods")?;
         }
         if self.phase != Phase::Sign {
             // At its start, the kubelet also requests a new token for each pod.
@@ -236,6 +289,10 @@ impl<'a> Rotation<'a> {
         }
         Ok(())
     }
+}
+
+fn both(first: &str, second: &str) -> String {
+    format!("{}\n{second}", first.trim_end())
 }
 
 fn first_certificate(pem: &str) -> &str {

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::certificates::TOOL;
-use crate::rotation::with_authorities;
+use crate::rotation::{FRONT_PROXY_CA, with_authorities};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const CLUSTER_INFO: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
@@ -82,7 +82,13 @@ pub(crate) fn replace(node: &Node, keys: &RotationKeys, deadline: Instant, out: 
     let info: Value = poll(deadline, || client.get(CLUSTER_INFO, soon()).context("reading cluster-info"))?;
     let kubeconfig = with_authorities(info["data"]["kubeconfig"].as_str().unwrap_or_default(), &keys.ca);
     patch(CLUSTER_INFO, json!({"kubeconfig": kubeconfig}))?;
-    patch(AUTHENTICATION, json!({"client-ca-file": keys.ca}))?;
+    let mut authorities = json!({"client-ca-file": keys.ca});
+    if let Some(front_proxy) =
+        keys.other_authorities.iter().find(|authority| authority.name == FRONT_PROXY_CA)
+    {
+        authorities["requestheader-client-ca-file"] = json!(front_proxy.certificate);
+    }
+    patch(AUTHENTICATION, authorities)?;
     out.emit(&node.change("configmap/cluster-info", Action::Update))?;
     let secrets = |kind: &str| {
         client

@@ -76,12 +76,12 @@ const UNMOUNTED_KEYS: Rule = rule(
 const UNENCRYPTED: Rule = rule(
     "keys",
     "the backup is from before cluster.encryption, and a new control plane could not read its Secrets",
-    "remove cluster.encryption until the cluster runs again",
+    "write `encryption: off` in cluster until it runs again",
 );
 const ENCRYPTED: Rule = rule(
     "keys",
     "the backup is encrypted, and the document would give a new control plane no key for its Secrets",
-    "add cluster.encryption; `etcd-check applied BACKUP` prints the document of the backup",
+    "remove `encryption: off`; `etcd-check applied BACKUP` prints the document of the backup",
 );
 
 /// Returns the findings that forbid the restore on this host.

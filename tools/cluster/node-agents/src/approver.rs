@@ -13,7 +13,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&[DOCUMENT, SERVICE, BOOT_DROP_IN]);
     let Setting { platform, host, .. } = setting;
     if platform.cluster.kubelet_certificates.is_some() && host.has_role(Role::ControlPlane) {
-        section.add_document(DOCUMENT, platform)?;
+        section.add_hosts(DOCUMENT, platform)?;
         let approve = [&setting.tool("kubeadm-renew"), "approve", "--host", &host.name, DOCUMENT];
         let settings = format!("Restart=always\nRestartSec=10\n{}", exec_start(&approve, false));
         section.add(SERVICE, service("Approve the serving certificates of kubelets", &settings));

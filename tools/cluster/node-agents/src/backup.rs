@@ -13,7 +13,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&[BACKUP_SECRET, BACKUP_CA, BACKUP_RECIPIENTS, DOCUMENT, DROP_IN]);
     // The flow takes a backup whenever this document changes, so it has little else.
     let mut platform = platform::Platform { monitoring: None, logging: None, ..setting.platform.clone() };
-    let offsite = platform.cluster.backup.as_mut().and_then(|backup| backup.offsite.as_mut());
+    let offsite = platform.cluster.backup.offsite.as_mut();
     let Some(offsite) = offsite.filter(|_| setting.host.has_role(Role::ControlPlane)) else {
         return Ok(section);
     };

@@ -17,7 +17,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let Some(renewal) = platform.cluster.certificate_renewal.as_ref().filter(|_| is_node) else {
         return Ok(section);
     };
-    section.add_document(DOCUMENT, platform)?;
+    section.add_hosts(DOCUMENT, platform)?;
     let renew = [
         &setting.tool("kubeadm-renew"),
         "apply",

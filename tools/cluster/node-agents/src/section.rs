@@ -6,6 +6,8 @@ use cli::Context;
 use file_transaction::DesiredEntry;
 use platform::{Host, Maintenance, Packages, Platform};
 
+use serde_json::json;
+
 use crate::sources::Sources;
 
 /// A section of the platform document.
@@ -87,6 +89,25 @@ impl Section {
     pub(crate) fn add_document(&mut self, path: &str, platform: &Platform) -> cli::Result<()> {
         let (maintenance, packages) = (Maintenance::default(), Packages::default());
         let document = Platform { maintenance, packages, image_updates: None, ..platform.without_addons() };
+        self.add(path, serde_json::to_string_pretty(&document).invalid("printing the document")? + "\n");
+        Ok(())
+    }
+
+    /// Adds a document with little more than the hosts and their network, so that most edits leave it as it is.
+    pub(crate) fn add_hosts(&mut self, path: &str, platform: &Platform) -> cli::Result<()> {
+        let hosts: Vec<_> = platform
+        .hosts
+        .iter()
+        .map(|host| json!({"name": host.name, "roles": host.roles, "ip": host.ip, "ip6": host.ip6, "interface": host.interface}))
+        .collect();
+        let balancing = platform.load_balancing.as_ref().map(|settings| json!({"port": settings.port}));
+        let document = json!({
+            "version": platform.version,
+            "cluster": {"name": platform.cluster.name, "kubernetes": platform.cluster.kubernetes},
+            "network": platform.network,
+            "load_balancing": balancing,
+            "hosts": hosts,
+        });
         self.add(path, serde_json::to_string_pretty(&document).invalid("printing the document")? + "\n");
         Ok(())
     }

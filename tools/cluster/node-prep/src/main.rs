@@ -214,7 +214,7 @@ enum UpgradeScope {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

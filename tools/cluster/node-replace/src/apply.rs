@@ -13,7 +13,7 @@ use records::{Action, Change};
 
 use crate::cluster::{ClusterClient, ClusterState};
 use crate::journal::{Journal, JournalStore, Member, State, Step};
-use crate::{ReplaceArgs, guard, next_steps, volumes};
+use crate::{ReplaceArgs, guard, next_steps, power, volumes};
 
 /// Delay between two polls of the pods or the node.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,6 +23,27 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for Kubernetes to start detaching the volumes of a dead node.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Checks that the cluster can lose the node, and that no pod which is deleted by force still runs.
+fn check(
+    options: &ReplaceArgs,
+    client: &ClusterClient,
+    state: &ClusterState,
+    journal: &Journal,
+) -> Result<(), Refusal> {
+    guard::check_removal(
+        state,
+        client.platform,
+        client.host,
+        &client.api_host,
+        journal.member.as_ref(),
+        options.force,
+    )?;
+    if options.force && journal_node(state, journal).is_some_and(Node::is_unreachable) {
+        power::check(options, client.host)?;
+    }
+    Ok(())
+}
+
 /// Prints the changes that remain to be made.
 pub(crate) fn plan(
     options: &ReplaceArgs,
@@ -30,19 +51,14 @@ pub(crate) fn plan(
     journal: Option<Journal>,
     out: &mut Out,
 ) -> cli::Result {
-    let state = match client.fetch_state(Instant::now() + REQUEST_TIMEOUT.min(*options.timeout))? {
+    let state = match client
+        .fetch_state(Instant::now() + REQUEST_TIMEOUT.min(options.run_timeout(client.platform)))?
+    {
         Ok(state) => state,
         Err(refusal) => return report_refusal(&refusal, "guard", &mut StepReporter::new(out)),
     };
     let journal = match resume_or_create_journal(options, client, &state, journal).and_then(|journal| {
-        guard::check_removal(
-            &state,
-            client.platform,
-            client.host,
-            &client.api_host,
-            journal.member.as_ref(),
-            options.force,
-        )?;
+        check(options, client, &state, &journal)?;
         Ok(journal)
     }) {
         Ok(journal) => journal,
@@ -94,7 +110,7 @@ pub(crate) fn apply(
     journal: Option<Journal>,
     out: &mut Out,
 ) -> cli::Result {
-    let deadline = Instant::now() + *options.timeout;
+    let deadline = Instant::now() + options.run_timeout(client.platform);
     let mut steps = StepReporter::new(out);
     let state = match client.fetch_state(deadline.min(Instant::now() + REQUEST_TIMEOUT))? {
         Ok(state) => state,
@@ -105,15 +121,7 @@ pub(crate) fn apply(
         Ok(journal) => journal,
         Err(refusal) => return report_refusal(&refusal, "guard", &mut steps),
     };
-    let removal_check = guard::check_removal(
-        &state,
-        client.platform,
-        client.host,
-        &client.api_host,
-        journal.member.as_ref(),
-        options.force,
-    );
-    if let Err(refusal) = removal_check {
+    if let Err(refusal) = check(options, client, &state, &journal) {
         return report_refusal(&refusal, "guard", &mut steps);
     }
     if !is_resumed && journal.uid.is_none() && journal.member.is_none() {
@@ -173,7 +181,7 @@ pub(crate) fn confirm_finished(
     journal: &Journal,
     out: &mut Out,
 ) -> cli::Result {
-    let deadline = Instant::now() + REQUEST_TIMEOUT.min(*options.timeout);
+    let deadline = Instant::now() + REQUEST_TIMEOUT.min(options.run_timeout(client.platform));
     if let Err(refusal) = client.check_same_cluster(journal, &client.cluster_id(deadline)?) {
         return report_refusal(&refusal, "guard", &mut StepReporter::new(out));
     }
@@ -193,7 +201,7 @@ pub(crate) fn undo(
     mut journal: Journal,
     out: &mut Out,
 ) -> cli::Result {
-    let deadline = Instant::now() + REQUEST_TIMEOUT.min(*options.timeout);
+    let deadline = Instant::now() + REQUEST_TIMEOUT.min(options.run_timeout(client.platform));
     let mut steps = StepReporter::new(out);
     if journal.cluster.is_some()
         && let Err(refusal) = client.check_same_cluster(&journal, &client.cluster_id(deadline)?)
@@ -391,18 +399,22 @@ impl StepRunner<'_> {
         let Some(node) = fetch_journal_node(self.client, journal, self.request_deadline())? else {
             return Ok(Ok(()));
         };
-        let removal = if self.options.force && node.is_unreachable() {
-            Removal::ForceDelete
+        let policy = &self.client.platform.maintenance.drain;
+        let (removal, selector) = if self.options.force && node.is_unreachable() {
+            (Removal::ForceDelete, None)
         } else {
-            Removal::Evict { grace_period_secs: self.options.grace }
+            let grace_period_secs = self.options.grace.or(policy.grace_period_s);
+            (Removal::Evict { grace_period_secs }, policy.pod_selector.as_deref())
         };
+        let deadline = self.deadline.min(Instant::now() + self.options.drain_timeout(self.client.platform));
         let context = format!("draining {}", journal.node);
         let mut reported_uids: Vec<String> = Vec::new();
         let mut last_round = Round::default();
         loop {
-            let result =
-                drain::remove_pods(&self.client.api, &journal.node, removal, || self.request_deadline());
-            let is_late = Instant::now() + POLL_INTERVAL >= self.deadline;
+            let result = drain::remove_pods(&self.client.api, &journal.node, selector, removal, || {
+                self.request_deadline()
+            });
+            let is_late = Instant::now() + POLL_INTERVAL >= deadline;
             let round = match result {
                 // Retry, so that a restarting API server does not abort the drain.
                 Err(error) if error.kind() == FaultKind::Unavailable && !is_late => {
@@ -425,6 +437,7 @@ impl StepRunner<'_> {
             }
             last_round = Round { blocker: round.blocker.or(last_round.blocker), ..round };
             if is_late {
+                self.deadline = deadline;
                 return Err(Error::unavailable(context, last_round.timeout_reason()));
             }
             self.wait()?;

@@ -53,7 +53,12 @@ pub(crate) fn check_removal(
     if host.has_role(Role::ControlPlane) && state.other_ready_control_planes == 0 {
         return Err(Refusal::guard(format!("no control plane other than {} is ready", host.name)));
     }
-    if force {
+    let policy = &platform.maintenance.drain;
+    // The files of a dead node are lost already.
+    if !policy.delete_emptydir_data && !node.is_unreachable() {
+        drain::check_no_empty_dirs(&state.pods)?;
+    }
+    if force || (policy.force && !node.is_unreachable()) {
         return Ok(());
     }
     drain::check_evictable(&host.name, node, &state.pods)
@@ -162,6 +167,21 @@ mod tests {
         assert_eq!(check(&daemon_set_only, false), Ok(()));
         let not_ready = cluster_state("False", json!([pod("a", Some("ReplicaSet"))]));
         assert_eq!(check(&not_ready, false), Ok(()));
+    }
+
+    #[test]
+    fn the_documents_drain_policy_counts() {
+        let check = |policy: &str, pod: &serde_json::Value, force| {
+            let platform =
+                platform::parse(&format!("{PLATFORM}maintenance: {{drain: {{{policy}}}}}")).unwrap();
+            check_removal(&cluster_state("True", json!([pod])), &platform, &host("w1"), "vip", None, force)
+        };
+        let mut with_files = pod("a", Some("ReplicaSet"));
+        with_files["spec"] = json!({"volumes": [{"name": "work", "emptyDir": {}}]});
+
+        assert_eq!(check("", &with_files, false), Ok(()));
+        assert!(check("delete_emptydir_data: false", &with_files, true).unwrap_err().reason.contains("n/a"));
+        assert_eq!(check("force: true", &pod("a", None), false), Ok(()));
     }
 
     #[test]

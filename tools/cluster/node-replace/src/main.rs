@@ -37,8 +37,9 @@
 //!   recreate some of its pods, or the node does not answer, so that its pods
 //!   cannot confirm that they have stopped. It is `other-target` if the journal was
 //!   written for another cluster or node, or no node has an address of the platform.
-//!   With `--force`, bmc-control(1) asks the host's BMC, if it has one. Unless the machine is
-//!   off, that is a warning, or with `--if-on stop` the error `power`
+//!   Before `--force` releases the pods of a node that does not answer, bmc-control(1) asks
+//!   its BMC, if it has one. The error is `power` unless the machine is off; `--if-on warn` is for a
+//!   BMC that cannot tell
 //! - cordon: no new pods are scheduled on the node
 //! - drain: evicts the pods, retries while a `PodDisruptionBudget` prevents it, and
 //!   waits until they are gone. Pods of daemon sets and static pods stay. With
@@ -76,7 +77,7 @@
 //! is refused.
 //!
 //! If you use `--force` on a node that is still running, its pods may run twice.
-//! Files in emptyDir volumes are lost.
+//! The drain follows `maintenance.drain` of bareplane-platform(5).
 //!
 //! `undo` uncordons the node. It works until the etcd member is removed, and only in
 //! the cluster that the journal names by the uid of the namespace kube-system.
@@ -101,6 +102,7 @@ mod volumes;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
@@ -155,8 +157,8 @@ struct ReplaceArgs {
     /// Also delete pods that nothing recreates, and those of a node that does not answer
     #[arg(long)]
     force: bool,
-    /// With --force, what to do unless the host's BMC confirms that it is off
-    #[arg(long, value_name = "ACTION", default_value = "warn")]
+    /// With --force, what to do if the host's BMC cannot tell whether it is on
+    #[arg(long, value_name = "ACTION", default_value = "stop")]
     if_on: power::IfOn,
     /// Delete the claims of the node's local volumes, so that their pods start elsewhere without their data
     #[arg(long)]
@@ -164,19 +166,19 @@ struct ReplaceArgs {
     /// Start again even if this node was replaced before
     #[arg(long, visible_alias = "again")]
     start_over: bool,
-    /// Grace period of the pods, in seconds [default: each pod's own]
+    /// Grace period of the pods, in seconds [default: that of maintenance.drain, else each pod's own]
     #[arg(long, value_name = "SECONDS")]
     grace: Option<u32>,
-    /// Time limit for the whole run
-    #[arg(long, value_name = "DURATION", default_value = "10m")]
-    timeout: cli::Duration,
+    /// Time limit for the whole run [default: that of maintenance.drain for the drain, and 5m more]
+    #[arg(long, value_name = "DURATION")]
+    timeout: Option<cli::Duration>,
     /// The platform document; standard input if `-`
     #[arg(default_value = "-")]
     file: Input,
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
@@ -198,10 +200,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             &mut cli::StepReporter::new(out),
         );
     }
-    let is_pending = !is_undo && journal.as_ref().is_none_or(|journal| journal.state != State::Finished);
-    if is_pending && let Err(refusal) = power::check(options, host) {
-        return apply::report_refusal(&refusal, "guard", &mut cli::StepReporter::new(out));
-    }
     let connect = || ClusterClient::new(options, &platform, host);
     match (&args.command, journal) {
         (Command::Undo(_), None) => Err(Error::invalid("undoing", "nothing to undo")),
@@ -220,7 +218,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
+/// The default time for the steps beside the drain.
+const TIME_BESIDE_DRAIN: Duration = Duration::from_mins(5);
+
 impl ReplaceArgs {
+    fn drain_timeout(&self, platform: &Platform) -> Duration {
+        self.timeout.map_or(Duration::from_secs(platform.maintenance.drain.timeout_s.into()), Duration::from)
+    }
+
+    fn run_timeout(&self, platform: &Platform) -> Duration {
+        self.timeout.map_or(self.drain_timeout(platform) + TIME_BESIDE_DRAIN, Duration::from)
+    }
     fn host<'a>(&self, platform: &'a Platform) -> cli::Result<&'a Host> {
         platform.hosts.iter().find(|host| identify::is_host(platform, host, &self.node)).ok_or_else(|| {
             let names: Vec<_> = platform.hosts.iter().map(|host| host.name.as_str()).collect();

@@ -15,39 +15,55 @@ pub(crate) enum IfOn {
     Stop,
 }
 
-/// Returns why the machine is not known to be off.
-fn doubt(options: &ReplaceArgs, host: &Host) -> Option<String> {
-    let cli::Input::File(document) = &options.file else {
-        return Some("its BMC is not asked, since the document is no file".to_owned());
-    };
-    let mut command = Command::new("bmc-control");
-    command.args(["plan", "off", "--timeout", "20s", "--host", &host.name, "--"]).arg(document);
-    Some(match process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(30))) {
-        Ok(output) if output.exit.success() => return None,
-        Ok(output)
-            if output.exit == ProcessExit::Code(1) && output.stdout.starts_with(br#"{"record":"change""#) =>
-        {
-            "its BMC says that it is still on".to_owned()
-        }
-        Ok(output) if output.exit == ProcessExit::Code(1) => {
-            "its BMC does not report the host's uuid, so it may still be on".to_owned()
-        }
-        Ok(output) => format!(
-            "it may still be on: {}",
-            String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or_default()
-        ),
-        Err(error) => format!("its BMC is not asked: {error}"),
-    })
+enum Power {
+    Off,
+    On,
+    /// Holds the reason.
+    Unknown(String),
 }
 
-pub(crate) fn check(options: &ReplaceArgs, host: &Host) -> Result<(), Refusal> {
-    const HINT: &str = "switch it off first, for example with `bmc-control apply off`";
-    let Some(reason) = (options.force && host.bmc.is_some()).then(|| doubt(options, host)).flatten() else {
-        return Ok(());
+fn ask(options: &ReplaceArgs, host: &Host) -> Power {
+    let cli::Input::File(document) = &options.file else {
+        return Power::Unknown("its BMC is not asked, since the document is no file".to_owned());
     };
-    if options.if_on == IfOn::Stop {
-        return Err(Refusal::new("power", format!("{}: {reason}", host.name)).with_hint(HINT));
+
+    let mut command = Command::new("bmc-control");
+    command.args(["plan", "off", "--timeout", "20s", "--host", &host.name, "--"]).arg(document);
+    let output = match process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(30))) {
+        Ok(output) => output,
+        Err(error) => return Power::Unknown(format!("its BMC is not asked: {error}")),
+    };
+
+    match output.exit {
+        ProcessExit::Code(0) => Power::Off,
+        ProcessExit::Code(1) if output.stdout.starts_with(br#"{"record":"change""#) => Power::On,
+        ProcessExit::Code(1) => {
+            Power::Unknown("its BMC does not report the host's uuid, so it may still be on".to_owned())
+        }
+        _ => {
+            let messages = String::from_utf8_lossy(&output.stderr);
+            Power::Unknown(format!("it may still be on: {}", messages.lines().next().unwrap_or_default()))
+        }
     }
-    cli::warn_with_hint(format!("{}: {reason}", host.name), HINT);
-    Ok(())
+}
+
+/// Refuses to release the pods of a host with a BMC, unless its machine is off.
+pub(crate) fn check(options: &ReplaceArgs, host: &Host) -> Result<(), Refusal> {
+    if host.bmc.is_none() {
+        return Ok(());
+    }
+
+    let refusal = |reason: &str| Refusal::new("power", format!("{}: {reason}", host.name));
+    match ask(options, host) {
+        Power::Off => Ok(()),
+        Power::On => Err(refusal("its BMC says that it is still on")
+            .with_hint("switch it off first, for example with `bmc-control apply off`")),
+        Power::Unknown(reason) if options.if_on == IfOn::Warn => {
+            cli::warn(format!("{}: {reason}", host.name));
+            Ok(())
+        }
+        Power::Unknown(reason) => {
+            Err(refusal(&reason).with_hint("if you know that the machine is off, add `--if-on warn`"))
+        }
+    }
 }

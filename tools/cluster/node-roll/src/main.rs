@@ -346,7 +346,7 @@ impl ConnectionArgs {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -7,7 +7,6 @@ use platform::{Host, Role};
 use serde::{Deserialize, Serialize};
 use ssh::CountOrPercent;
 
-use crate::failure::{Failure, Kind};
 use crate::replicas::is_replica;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,13 +66,6 @@ impl Operation {
     pub(crate) fn hands_over(&self, host: &Host) -> bool {
         host.has_role(Role::Lb)
             && (host.roles.len() == 1 || self.reboot != Reboot::Never || self.always_hands_over)
-    }
-
-    /// Whether the roll may go on after this failure to read pods. The agent of an earlier release rejects the
-    /// request, and would ignore the settings that spare pods.
-    pub(crate) fn can_do_without_pods(&self, failure: &Failure) -> bool {
-        let spares_pods = |policy: &DrainPolicy| policy.keeps_empty_dirs || policy.pod_selector.is_some();
-        failure.kind == Kind::Invalid && !self.drain.as_ref().is_some_and(spares_pods)
     }
 
     /// Groups the hosts in the order of the roll. A percentage refers to `worker_count`.

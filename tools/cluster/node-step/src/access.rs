@@ -38,7 +38,7 @@ struct Named {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Binding {
+pub(crate) struct Binding {
     metadata: Named,
     role_ref: Named,
     subjects: Option<Vec<Named>>,
@@ -59,6 +59,16 @@ struct Issued {
     expires_at: String,
 }
 
+impl Named {
+    /// Whether this subject is a user or a group, and not one of Kubernetes' own.
+    fn is_person(&self) -> bool {
+        let is_system = self.name.starts_with("system:")
+            || self.name.starts_with("kubeadm:")
+            || self.name == "kube-apiserver-kubelet-client";
+        !is_system && self.kind != "ServiceAccount"
+    }
+}
+
 impl Binding {
     fn path(&self) -> String {
         match &self.metadata {
@@ -71,6 +81,38 @@ impl Binding {
         self.subjects.iter().flatten()
     }
 
+    /// Returns the user for whom cluster-kubeconfig has made this binding; `None` for any other binding.
+    pub(crate) fn grantee(&self) -> Option<&str> {
+        let [subject] = self.subjects.as_deref()? else { return None };
+        let is_ours = subject.kind == "User"
+            && self.metadata.name == format!("bareplane:{}:{}", subject.name, self.role_ref.name);
+        is_ours.then_some(&subject.name)
+    }
+
+    /// Returns a line for each user or group that it binds, except Kubernetes' own.
+    pub(crate) fn grants(&self) -> impl Iterator<Item = String> {
+        let people = self.subjects().filter(|subject| subject.is_person());
+        people
+            .map(|subject| format!("{} has the role {} by {}", subject.name, self.role_ref.name, self.path()))
+    }
+
+    /// Returns the options with which cluster-kubeconfig binds this role.
+    pub(crate) fn role_options(&self) -> String {
+        let namespace =
+            self.metadata.namespace.as_ref().map_or_default(|name| format!(" --namespace {name}"));
+        format!("--role {}{namespace}", quoting::shell_word(&self.role_ref.name))
+    }
+
+    pub(crate) fn delete(&self, step: &mut Step) -> Result {
+        let Named { name, namespace, .. } = &self.metadata;
+        let kind = match namespace {
+            Some(namespace) => vec!["--namespace", namespace, "rolebinding"],
+            None => vec!["clusterrolebinding"],
+        };
+        let delete = [&["delete", "--ignore-not-found"], &kind[..], &[name]].concat();
+        step.change(&self.path(), Action::Delete, |step| Ok(api(step, &delete).map(drop)?))
+    }
+
     fn has_user(&self, user: &str) -> bool {
         self.subjects().any(|subject| subject.kind == "User" && subject.name == user)
     }
@@ -80,7 +122,7 @@ fn timestamp(time: SystemTime) -> String {
     format!("{:.19}Z", cli::rfc3339(time).to_string())
 }
 
-fn bindings(step: &Step) -> cli::Result<Vec<Binding>> {
+pub(crate) fn bindings(step: &Step) -> cli::Result<Vec<Binding>> {
     Ok(parse::<List<_>>(&api(step, &["get", "clusterrolebindings,rolebindings", "-A", "-o", "json"])?)?.items)
 }
 
@@ -112,13 +154,7 @@ pub(crate) fn record(step: &Step, user: &str, groups: &[String], validity: Durat
 fn survey(step: &Step) -> cli::Result<Vec<Access>> {
     let (issued, mut list) = (kubeconfigs(step)?.0, Vec::new());
     for binding in bindings(step)? {
-        for Named { name, kind, .. } in binding.subjects() {
-            let is_system = name.starts_with("system:")
-                || name.starts_with("kubeadm:")
-                || name == "kube-apiserver-kubelet-client";
-            if is_system || kind == "ServiceAccount" {
-                continue;
-            }
+        for Named { name, kind, .. } in binding.subjects().filter(|subject| subject.is_person()) {
             let (is_user, role, binding) =
                 (kind == "User", Some(binding.role_ref.name.clone()), Some(binding.path()));
             let (user, group) = (is_user.then(|| name.clone()), (!is_user).then(|| name.clone()));
@@ -160,8 +196,7 @@ pub(crate) fn list(step: &mut Step) -> Result {
 pub(crate) fn warn_of_other_roles(step: &mut Step, user: &str, own: &str) -> Result {
     for binding in bindings(step)?.iter().filter(|binding| binding.has_user(user) && binding.path() != own) {
         let why = format!("every kubeconfig of {user} also has the role {}", binding.role_ref.name);
-        let finding =
-            step.finding("other-role", &why, "if that is not intended, run this with --withdraw first");
+        let finding = step.finding("other-role", &why, "run this with --withdraw first");
         step.out.emit(&Finding {
             status: Status::Warn,
             severity: Severity::Medium,
@@ -173,28 +208,21 @@ pub(crate) fn warn_of_other_roles(step: &mut Step, user: &str, own: &str) -> Res
 
 /// Deletes the bindings that cluster-kubeconfig has made for the user, and names the roles that remain.
 pub(crate) fn withdraw(step: &mut Step, User { user }: &User) -> Result {
-    let is_ours = |binding: &Binding| {
-        binding.has_user(user)
-            && binding.subjects().count() == 1
-            && binding.metadata.name == format!("bareplane:{user}:{}", binding.role_ref.name)
-    };
-    let mut roles = survey(step)?;
-    roles.retain(|access| access.user.as_ref() == Some(user));
+    let (mut roles, others): (Vec<_>, Vec<_>) =
+        survey(step)?.into_iter().partition(|access| access.user.as_ref() == Some(user));
     if roles.is_empty() {
-        cli::warn_with_hint(
-            format!("{user} has no role and no kubeconfig"),
-            "`cluster-kubeconfig --list` shows the users",
-        );
+        let fix = match platform::closest(user, others.iter().filter_map(|access| access.user.as_deref())) {
+            Some(meant) => format!("did you mean {meant}?"),
+            None => "`cluster-kubeconfig --list` shows the users".to_owned(),
+        };
+        return Err(step.finding("unknown-user", &format!("no user is called {user}"), &fix).into());
     }
-    for binding in bindings(step)?.into_iter().filter(is_ours) {
-        let Named { name, namespace, .. } = &binding.metadata;
-        let kind = namespace
-            .as_ref()
-            .map_or(vec!["clusterrolebinding"], |namespace| vec!["--namespace", namespace, "rolebinding"]);
-        let delete = [&["delete", "--ignore-not-found"], &kind[..], &[name]].concat();
-        step.change(&binding.path(), Action::Delete, |step| Ok(api(step, &delete).map(drop)?))?;
+
+    for binding in bindings(step)?.iter().filter(|binding| binding.grantee() == Some(user)) {
+        binding.delete(step)?;
         roles.retain(|access| access.binding != Some(binding.path()));
     }
+
     roles.retain(|access| access.role.is_some());
     for Access { group, role, binding, expires_at, .. } in &roles {
         let [role, binding, end] =

@@ -1,7 +1,4 @@
 //! Installs and removes add-ons, on a control plane.
-//!
-//! The `ConfigMap` kube-system/bareplane-addon-NAME records an add-on: its kind and namespace, a manifest's objects, and
-//! the digest of its files. The digest is written last, once the add-on is ready, so an interrupted run is repeated.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,21 +7,18 @@ use std::time::{Duration, Instant};
 use clap::{Args as Group, ValueEnum};
 use cli::Context;
 use files::Lock;
-use process::Retry;
+use process::{ProcessExit, Retry};
 use records::{Action, Finding, Severity, Status};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use crate::deletion::{self, Deletion, existing_objects};
-use crate::objects::{Object, Objects, condense, has_objects, lines, parse};
+use crate::addon_record::{FIELD_MANAGER, Kind, Record};
+use crate::deletion::{self, Deletion};
+use crate::objects::{Object, Objects, condense, existing_lines, has_objects, lines, parse, use_namespace};
 use crate::step::{
     ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
 };
-use crate::{chart, redact};
+use crate::{Mode, chart, redact};
 
-/// A file for each installed add-on, by which cluster-up knows to look for leftovers.
-const MARKERS: &str = "/var/lib/bareplane/addons";
-const MANAGER: [&str; 3] = ["--server-side", "--field-manager", "bareplane"];
+const MANAGER: [&str; 3] = ["--server-side", "--field-manager", FIELD_MANAGER];
 /// kubectl's messages while a definition, a namespace or a webhook of the manifest is not served yet.
 const TRANSIENT_ERRORS: [&str; 5] =
     ["no matches for kind", "failed calling webhook", "not found", "connection refused", "unable to"];
@@ -45,6 +39,14 @@ pub(crate) struct Args {
     /// Delete this object, although it may hold data; may be repeated
     #[arg(long, value_name = "KIND/NAME")]
     delete_data: Vec<String>,
+    /// Another add-on of the run, whose files are there too; may be repeated
+    #[arg(long, value_name = "NAME=NAMESPACE", value_parser = parse_pair)]
+    pub(crate) beside: Vec<(String, String)>,
+}
+
+fn parse_pair(text: &str) -> std::result::Result<(String, String), &'static str> {
+    let (name, namespace) = text.split_once('=').ok_or("expected NAME=NAMESPACE")?;
+    Ok((name.to_owned(), namespace.to_owned()))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -55,21 +57,6 @@ enum Operation {
     Remove,
     /// Name the installed add-ons that are not in the document
     Leftovers,
-}
-
-#[derive(Default, Deserialize, Serialize)]
-#[serde(default)]
-struct Record {
-    kind: String,
-    namespace: String,
-    digest: String,
-    /// A line `KIND[.GROUP] NAMESPACE NAME` for each object.
-    objects: String,
-}
-
-#[derive(Deserialize)]
-struct ConfigMap {
-    data: Record,
 }
 
 pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
@@ -83,7 +70,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     });
     let _lock = lock.transpose().context("waiting for another run that installs add-ons")?;
     let files = format!("{}/addons", step.dir);
-    // With --namespace, kubectl would refuse objects that name another one.
+    // A copy, since its context gets the namespace.
     let kubeconfig = format!("{files}/kubeconfig");
     step.call(&["install", "-D", "-m", "0600", ADMIN_CONF, &kubeconfig])?;
     step.search_path.0.insert(0, format!("{}/bin", step.dir).into());
@@ -91,9 +78,14 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     step.environment.extend(
         ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"].map(|it| (it, format!("{files}/helm"))),
     );
-    step.call(&["kubectl", "config", "set-context", "--current", "--namespace", &args.namespace])?;
-    let addon = Addon { step, args };
-    let recorded = addon.recorded()?;
+    use_namespace(step, &args.namespace)?;
+
+    let addon = Addon { step, args, name: &args.name, namespace: &args.namespace };
+    if step.mode == Mode::Check {
+        return addon.check(Record::read(step, &args.name)?.as_ref());
+    }
+
+    let recorded = with_retries(|| Record::read(step, &args.name))?;
     let change = if args.operation == Operation::Install {
         addon.install(recorded.as_ref())
     } else {
@@ -109,21 +101,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
 }
 
 fn report_leftovers(step: &mut Step, wanted: &str) -> Result {
-    let labels = "jsonpath={.items[*].metadata.labels.bareplane-addon}";
-    let installed = with_retries(|| {
-        step.read(&[
-            "kubectl",
-            "-n",
-            "kube-system",
-            "get",
-            "configmap",
-            "-l",
-            "bareplane-addon",
-            "-o",
-            labels,
-        ])
-    })?;
-    for name in installed.split_whitespace().filter(|name| !wanted.split(',').any(|it| it == *name)) {
+    for name in Record::read_all(step)?.keys().filter(|name| !wanted.split(',').any(|it| it == *name)) {
         let fix = format!("to uninstall it, list it as {{name: {name}, remove: true}}");
         let finding = step.finding("addon-left-over", "an installed add-on is not in the document", &fix);
         step.out.emit(&Finding {
@@ -143,139 +121,202 @@ struct AddonChange {
 
 type Outcome = Result<Option<AddonChange>>;
 
-struct Addon<'a, 'b> {
-    step: &'a Step<'b>,
-    args: &'a Args,
+#[derive(Clone, Copy)]
+pub(crate) struct Addon<'a, 'b> {
+    pub(crate) step: &'a Step<'b>,
+    pub(crate) args: &'a Args,
+    pub(crate) name: &'a str,
+    pub(crate) namespace: &'a str,
+}
+
+/// An add-on in the cluster, beside its files.
+struct Installation {
+    /// The digest of its files.
+    digest: String,
+    /// The manifest of a chart's release.
+    release: String,
+    /// Whether these files were installed, and Helm has changed nothing since.
+    is_current: bool,
+}
+
+/// The result of `kubectl diff`.
+enum Difference {
+    None,
+    Found(String),
+    Refused,
 }
 
 impl Addon<'_, '_> {
-    fn file(&self, extension: &str) -> String {
-        format!("{}/addons/{}.{extension}", self.step.dir, self.args.name)
+    pub(crate) fn file(&self, extension: &str) -> String {
+        format!("{}/addons/{}.{extension}", self.step.dir, self.name)
     }
 
-    fn record_name(&self) -> String {
-        format!("bareplane-addon-{}", self.args.name)
+    pub(crate) fn kind(&self) -> Kind {
+        if exists(&self.file("tgz")) { Kind::Chart } else { Kind::Manifest }
     }
 
-    fn recorded(&self) -> cli::Result<Option<Record>> {
-        let get = [
-            "kubectl",
-            "-n",
-            "kube-system",
-            "get",
-            "configmap",
-            &self.record_name(),
-            "--ignore-not-found",
-            "-o",
-            "json",
-        ];
-        let reply = with_retries(|| self.step.read(&get))?;
-        (!reply.trim().is_empty()).then(|| Ok(parse::<ConfigMap>(&reply)?.data)).transpose()
+    /// Returns the manifest that the add-on's files ask for.
+    pub(crate) fn wanted(&self) -> Result<String> {
+        if self.kind() == Kind::Manifest {
+            let path = self.file("yaml");
+            return Ok(text(&fs::read(&path).invalid(format!("reading {path}"))?));
+        }
+        chart::render(self.step, self.name, self.namespace, &self.file("tgz"), &self.file("values")).map_err(
+            |error| {
+                self.refuse(
+                    "addon-invalid",
+                    &error.to_string(),
+                    "Helm cannot render it",
+                    "correct its values",
+                )
+            },
+        )
     }
 
-    fn record(&self, kind: &str, digest: &str, objects: &BTreeSet<String>) -> Result {
-        let Args { name, namespace, .. } = self.args;
-        let objects = objects.iter().map(String::as_str).collect::<Vec<_>>().join("\n");
-        let data = Record { kind: kind.into(), namespace: namespace.clone(), digest: digest.into(), objects };
-        let metadata = json!({"name": self.record_name(), "namespace": "kube-system", "labels": {"bareplane-addon": name}});
-        let map =
-            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}).to_string();
-        with_retries(|| {
-            self.step
-                .feed(&[&["kubectl", "apply", "--force-conflicts", "-f", "-"], &MANAGER[..]].concat(), &map)
-        })?;
-        Ok(fs::create_dir_all(MARKERS)
-            .and_then(|()| fs::write(format!("{MARKERS}/{name}"), ""))
-            .unavailable(MARKERS)?)
+    fn record(&self, digest: &str, objects: &BTreeSet<String>, release: Option<&str>) -> Result {
+        let record = Record {
+            kind: self.kind(),
+            namespace: self.namespace.to_owned(),
+            digest: digest.to_owned(),
+            objects: objects.iter().map(String::as_str).collect::<Vec<_>>().join("\n"),
+            release: release.map_or_default(|manifest| files::sha256_hex(manifest.as_bytes())),
+        };
+        record.write(self.step, self.name)
     }
 
-    fn refuse(&self, check: &'static str, current: &str, why: &str, fix: &str) -> Stop {
-        let finding = self.step.finding(check, &format!("add-on {}: {why}", self.args.name), fix);
-        let values = serde_json::from_str(&read_file(&self.file("values"))).unwrap_or_default();
-        Finding { current: (!current.is_empty()).then(|| redact::message(current, &values)), ..finding }
-            .into()
+    pub(crate) fn refuse(&self, check: &'static str, current: &str, why: &str, fix: &str) -> Stop {
+        let mut finding = self.step.finding(check, &format!("add-on {}: {why}", self.name), fix);
+        if !current.is_empty() {
+            // Without a list of the secret ones, any value may be a password.
+            let list = if exists(&self.file("secrets")) { self.file("secrets") } else { self.file("values") };
+            let secrets = serde_json::from_str(&read_file(&list)).unwrap_or_default();
+            finding.current = Some(redact::message(current, &secrets));
+        }
+        finding.into()
     }
 
     fn timeout(&self) -> Duration {
         Duration::from_secs(self.args.seconds.into())
     }
 
-    /// Returns the difference that applying a manifest would make; `None` if there is none.
-    fn diff(&self, manifest: &str) -> cli::Result<Option<String>> {
+    fn diff(&self, manifest: &str) -> cli::Result<Difference> {
         if !has_objects(manifest) {
-            return Ok(None);
+            return Ok(Difference::None);
         }
-        let output = self
-            .step
-            .run(&[&["kubectl", "diff", "--force-conflicts", "-f", "-"], &MANAGER[..]].concat(), manifest)?;
-        Ok((!output.exit.success()).then(|| condense(&text(&output.stdout))))
+        let diff = [&["kubectl", "diff", "--force-conflicts", "-f", "-"], &MANAGER[..]].concat();
+        let output = self.step.run(&diff, manifest)?;
+        Ok(match output.exit {
+            ProcessExit::Code(0) => Difference::None,
+            ProcessExit::Code(1) => Difference::Found(condense(&text(&output.stdout))),
+            _ => Difference::Refused,
+        })
+    }
+
+    /// Compares the record with the files. Refuses another owner's release, and a move to another namespace.
+    fn installation(&self, recorded: Option<&Record>) -> Result<Installation> {
+        if let Some(record) = recorded
+            && (record.kind != self.kind() || record.namespace != self.namespace)
+        {
+            let why = format!("it is installed as a {} in {}", record.kind.name(), record.namespace);
+            return Err(self.refuse("addon-moved", "", &why, "first remove it with `remove: true`"));
+        }
+
+        if self.kind() == Kind::Manifest {
+            let digest = files::sha256_hex(self.wanted()?.as_bytes());
+            let is_current = recorded.is_some_and(|record| record.digest == digest);
+            return Ok(Installation { digest, release: String::new(), is_current });
+        }
+
+        let release = self.release()?;
+        if recorded.is_none() && !release.is_empty() {
+            let why = "a release of this name exists, which cluster-up did not install";
+            return Err(self.refuse("addon-owner", "", why, "uninstall it, or leave the add-on out"));
+        }
+
+        let digests = chart::digests(self.step, &self.file("tgz"), &read_file(&self.file("values")))?;
+        let is_current = recorded.is_some_and(|record| {
+            let is_untouched =
+                record.release.is_empty() || record.release == files::sha256_hex(release.as_bytes());
+            digests.contains(&record.digest) && !release.is_empty() && is_untouched
+        });
+        let [digest, _] = digests;
+        Ok(Installation { digest, release, is_current })
+    }
+
+    /// Returns the manifest of the release; an empty one if there is none.
+    fn release(&self) -> Result<String> {
+        match self.step.read(&["helm", "get", "manifest", "--namespace", self.namespace, self.name]) {
+            Ok(manifest) => Ok(manifest),
+            Err(error) if error.to_string().contains("not found") => Ok(String::new()),
+            // Without an answer, another owner's release could be taken over.
+            Err(error) => {
+                let why = "not checked whether a release of this name exists";
+                let finding = self.step.finding("addon-owner", why, "run this again when the API answers");
+                let finding = finding.with_current(error.to_string());
+                Err(Finding { target: self.name.to_owned(), status: Status::Unknown, ..finding }.into())
+            }
+        }
+    }
+
+    /// Returns the objects that the add-on has now.
+    fn objects(&self, recorded: Option<&Record>, release: &str) -> cli::Result<BTreeSet<String>> {
+        match recorded {
+            None => Ok(BTreeSet::new()),
+            Some(record) if record.kind == Kind::Chart => existing_lines(self.step, release),
+            Some(record) => Ok(lines(&record.objects)),
+        }
+    }
+
+    /// Refuses an add-on whose installation would be refused.
+    fn check(&self, recorded: Option<&Record>) -> Result {
+        let installation = self.installation(recorded)?;
+        if installation.is_current {
+            return Ok(());
+        }
+
+        let wanted = self.wanted()?;
+        self.arriving(&wanted, &self.objects(recorded, &installation.release)?)?;
+        if recorded.is_none() && self.kind() == Kind::Chart {
+            self.check_definitions()?;
+        }
+        self.dry_run(&wanted)
     }
 
     fn install(&self, recorded: Option<&Record>) -> Outcome {
-        let (Args { name, namespace, .. }, chart) = (self.args, self.file("tgz"));
-        let (kind, manifest, digests) = if exists(&chart) {
-            let release = match self.step.read(&["helm", "get", "manifest", "--namespace", namespace, name]) {
-                // Without an answer, another owner's release could be taken over.
-                Err(error) if recorded.is_none() && !error.to_string().contains("not found") => {
-                    let why = "not checked whether a release of this name exists";
-                    let finding =
-                        self.step.finding("addon-owner", why, "run this again when the API answers");
-                    let finding = finding.with_current(error.to_string());
-                    return Err(Finding { target: name.clone(), status: Status::Unknown, ..finding }.into());
-                }
-                release => release.unwrap_or_default(),
-            };
-            if recorded.is_none() && !release.is_empty() {
-                let why = "a release of this name exists, which cluster-up did not install";
-                return Err(self.refuse("addon-owner", "", why, "uninstall it, or leave the add-on out"));
-            }
-            ("chart", release, chart::digests(self.step, &chart, &read_file(&self.file("values")))?.to_vec())
-        } else {
-            let bytes = fs::read(self.file("yaml")).invalid(format!("reading {}", self.file("yaml")))?;
-            ("manifest", text(&bytes), vec![files::sha256_hex(&bytes)])
-        };
-        let (mut diff, mut wanted) = (None, manifest.clone());
-        if let Some(record) = recorded {
-            if record.kind != kind || record.namespace != *namespace {
-                let why = format!("it is installed as a {} in {}", record.kind, record.namespace);
-                return Err(self.refuse("addon-moved", "", &why, "first remove it with `remove: true`"));
-            }
-            let is_current = digests.contains(&record.digest);
-            if kind == "chart" && !is_current {
-                wanted = chart::render(self.step, name, namespace, &chart, &self.file("values"));
-            }
-            diff = self.diff(&wanted)?;
-            if is_current
-                && diff.is_none()
-                && !manifest.is_empty()
-                && !(kind == "chart" && chart::lacks_definitions(self.step, &chart)?)
-            {
-                return Ok(None);
-            }
-        }
-        let before = match (recorded, kind) {
-            (None, _) => BTreeSet::new(),
-            (_, "chart") => existing_objects(self.step, &manifest)?,
-            (Some(record), _) => lines(&record.objects),
-        };
-        let deletion = match (self.step.is_apply(), kind) {
-            // A chart that cannot be rendered fails before it deletes anything.
-            (false, _) if before.is_empty() || wanted.is_empty() => Deletion::default(),
-            (false, _) => self.deletion(&before - &existing_objects(self.step, &wanted)?)?,
-            (true, "chart") => self.install_chart(&digests[0], &before)?,
-            (true, _) => self.install_manifest(&digests[0], &before)?,
-        };
-        Ok(Some(AddonChange {
-            action: if recorded.is_some() { Action::Update } else { Action::Create },
-            diff: diff
-                .filter(|it| !it.is_empty())
-                .map(|it| if kind == "chart" { redact::diff(&it) } else { it }),
-            deletion,
-        }))
-    }
+        let Installation { digest, release, is_current } = self.installation(recorded)?;
+        let is_chart = self.kind() == Kind::Chart;
+        // A chart may generate values, so it is compared with its own release as long as that is the recorded one.
+        let is_release_known = is_current && recorded.is_some_and(|record| !record.release.is_empty());
+        let wanted = if is_release_known { release.clone() } else { self.wanted()? };
 
-    fn deletion(&self, objects: BTreeSet<String>) -> cli::Result<Deletion> {
-        Deletion::plan(self.step, objects, &self.args.delete_data)
+        let difference = if recorded.is_some() { self.diff(&wanted)? } else { Difference::None };
+        let diff = match difference {
+            Difference::None if is_current => {
+                if !is_chart || !chart::lacks_definitions(self.step, &self.file("tgz"))? {
+                    return Ok(None);
+                }
+                None
+            }
+            // Only an edit by hand explains that, and the flow's check has not looked for one.
+            Difference::Refused if is_current => self.dry_run(&wanted).map(|()| None)?,
+            Difference::None | Difference::Refused => None,
+            Difference::Found(diff) if is_chart => Some(redact::diff(&diff)),
+            Difference::Found(diff) => Some(diff),
+        };
+
+        let before = self.objects(recorded, &release)?;
+        let deletion = if !self.step.is_apply() {
+            let staying =
+                if before.is_empty() { BTreeSet::new() } else { existing_lines(self.step, &wanted)? };
+            self.leaving(&(&before - &staying), &self.args.delete_data)?
+        } else if is_chart {
+            self.install_chart(&digest, &wanted, &before)?
+        } else {
+            self.install_manifest(&digest, &wanted, &before)?
+        };
+
+        let action = if recorded.is_some() { Action::Update } else { Action::Create };
+        Ok(Some(AddonChange { action, diff: diff.filter(|diff| !diff.is_empty()), deletion }))
     }
 
     fn apply(&self, file: &str, input: &str, is_forced: bool) -> Result {
@@ -305,21 +346,27 @@ impl Addon<'_, '_> {
         }
     }
 
-    fn install_manifest(&self, digest: &str, before: &BTreeSet<String>) -> Result<Deletion> {
-        let (namespace, file) = (&self.args.namespace, self.file("yaml"));
-        if !self.step.succeeds(&["kubectl", "get", "namespace", namespace]) {
-            self.step.call(&["kubectl", "create", "namespace", namespace])?;
+    fn install_manifest(&self, digest: &str, wanted: &str, before: &BTreeSet<String>) -> Result<Deletion> {
+        let arriving = self.arriving(wanted, before)?;
+        if !self.step.succeeds(&["kubectl", "get", "namespace", self.namespace]) {
+            self.step.call(&["kubectl", "create", "namespace", self.namespace])?;
         }
-        self.apply(&file, "", !before.is_empty())?;
+
+        let file = self.file("yaml");
+        self.apply(&file, "", !before.is_empty() || !arriving.is_empty())?;
         let objects =
             parse::<Objects>(&self.step.read(&["kubectl", "get", "-f", &file, "-o", "json"])?)?.into_list();
         let now: BTreeSet<_> = objects.iter().map(Object::line).collect();
-        self.record("manifest", "", &(before | &now))?;
+        self.record("", &(before | &now), None)?;
+
         let deadline = Instant::now() + self.timeout();
         objects.iter().try_for_each(|object| self.wait_until_ready(object, deadline))?;
-        let deletion = self.deletion(before - &now)?;
+
+        let deletion = self.leaving(&(before - &now), &self.args.delete_data)?;
+        deletion.release(self.step, self.name)?;
         deletion.apply(self.step)?;
-        self.record("manifest", digest, &now).map(|()| deletion)
+        self.record(digest, &now, None)?;
+        Ok(deletion)
     }
 
     fn wait_until_ready(&self, object: &Object, deadline: Instant) -> Result {
@@ -339,11 +386,20 @@ impl Addon<'_, '_> {
         Err(self.refuse("addon-ready", &last_lines(&text(&output.stderr), 1), &why, &fix))
     }
 
-    fn install_chart(&self, digest: &str, before: &BTreeSet<String>) -> Result<Deletion> {
-        let (Args { name, namespace, seconds, .. }, chart) = (self.args, self.file("tgz"));
-        self.record("chart", "", &BTreeSet::new())?;
+    fn install_chart(&self, digest: &str, wanted: &str, before: &BTreeSet<String>) -> Result<Deletion> {
+        let Args { name, namespace, seconds, .. } = self.args;
+        let chart = self.file("tgz");
+        let arriving = self.arriving(wanted, before)?;
+        self.record("", &BTreeSet::new(), None)?;
+        self.hand_to_helm(&arriving)?;
+
         // Only the upgrade itself shows for certain what leaves the chart, so all data is protected.
         Deletion::plan(self.step, before.clone(), &[])?.protect_from_helm(self.step)?;
+        let expected =
+            self.leaving(&(before - &existing_lines(self.step, wanted)?), &self.args.delete_data)?;
+        expected.release(self.step, name)?;
+        expected.protect_from_helm(self.step)?;
+
         chart::drop_pending_revisions(self.step, name, namespace)?;
         // Helm itself never upgrades the definitions in crds/.
         let definitions = chart::definitions(self.step, &chart)?;
@@ -384,48 +440,58 @@ impl Addon<'_, '_> {
                 &fix,
             ));
         }
-        let mut deletion = Deletion::default();
-        if !before.is_empty() {
-            let release = self.step.read(&["helm", "get", "manifest", "--namespace", namespace, name])?;
-            deletion = self.deletion(before - &existing_objects(self.step, &release)?)?;
-            deletion::delete(self.step, &deletion.named)?;
-        }
-        self.record("chart", digest, &BTreeSet::new()).map(|()| deletion)
+
+        expected.end_protection(self.step)?;
+
+        // Helm has deleted the objects without data.
+        let release = self.release()?;
+        let remaining =
+            self.leaving(&(before - &existing_lines(self.step, &release)?), &self.args.delete_data)?;
+        deletion::delete(self.step, &remaining.named)?;
+        self.record(digest, &BTreeSet::new(), Some(&release))?;
+        Ok(Deletion { plain: expected.plain, ..remaining })
     }
 
     fn remove(&self, recorded: Option<Record>) -> Outcome {
-        let Args { name, seconds, .. } = self.args;
         let mut change = None;
-        if let Some(Record { kind, namespace, objects, .. }) = recorded {
-            self.step.call(&["kubectl", "config", "set-context", "--current", "--namespace", &namespace])?;
-            let objects = if kind == "chart" {
-                existing_objects(self.step, &chart::release_manifest(self.step, name, &namespace)?)?
-            } else {
-                lines(&objects)
-            };
-            let deletion = self.deletion(objects)?;
-            if self.step.is_apply() {
-                if kind == "chart" {
-                    deletion.protect_from_helm(self.step)?;
-                    chart::uninstall(self.step, name, &namespace, *seconds, !deletion.kept.is_empty())?;
-                    deletion::delete(self.step, &deletion.named)?;
-                } else {
-                    deletion.apply(self.step)?;
-                }
-                self.step.call(&[
-                    "kubectl",
-                    "-n",
-                    "kube-system",
-                    "delete",
-                    "configmap",
-                    &self.record_name(),
-                ])?;
-            }
-            change = Some(AddonChange { action: Action::Delete, diff: None, deletion });
+        if let Some(record) = recorded {
+            let installed = Addon { namespace: &record.namespace, ..*self };
+            change = Some(AddonChange {
+                action: Action::Delete,
+                diff: None,
+                deletion: installed.uninstall(&record)?,
+            });
         }
         if self.step.is_apply() {
-            fs::remove_file(format!("{MARKERS}/{name}")).ok();
+            Record::remove_marker(self.name);
         }
         Ok(change)
+    }
+
+    fn uninstall(&self, record: &Record) -> Result<Deletion> {
+        use_namespace(self.step, self.namespace)?;
+        let is_chart = record.kind == Kind::Chart;
+        let release = if is_chart {
+            chart::release_manifest(self.step, self.name, self.namespace)?
+        } else {
+            String::new()
+        };
+        let deletion = self.leaving(&self.objects(Some(record), &release)?, &self.args.delete_data)?;
+        if !self.step.is_apply() {
+            return Ok(deletion);
+        }
+
+        deletion.release(self.step, self.name)?;
+        if is_chart {
+            deletion.protect_from_helm(self.step)?;
+            let keeps_objects = !deletion.kept.is_empty() || !deletion.moved.is_empty();
+            chart::uninstall(self.step, self.name, self.namespace, self.args.seconds, keeps_objects)?;
+            deletion.end_protection(self.step)?;
+            deletion::delete(self.step, &deletion.named)?;
+        } else {
+            deletion.apply(self.step)?;
+        }
+        Record::delete(self.step, self.name)?;
+        Ok(deletion)
     }
 }

@@ -38,8 +38,11 @@ struct Settings {
 }
 
 pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
-    let documented = if args.schedule.is_some() { None } else { step.required_platform()?.cluster.backup }
-        .unwrap_or_default();
+    let documented = if args.schedule.is_some() {
+        platform::Backup::default()
+    } else {
+        step.required_platform()?.cluster.backup
+    };
     let settings = Settings {
         schedule: args.schedule.clone().unwrap_or(documented.schedule),
         bin: args

@@ -125,8 +125,11 @@ fn copy_ca(step: &mut Step, path: &str) -> Result {
     }
     if exists(path) && current != written {
         let why = format!("{path} does not hold the cluster's CA, so haproxy may reject the API servers");
-        let finding = step.finding("ca-file", &why, &format!("add {CA_CERTIFICATE} to it, or remove it"));
-        return Ok(step.out.emit(&Finding { status: Status::Warn, ..finding })?);
+        let finding = step.finding("ca-file", &why, &format!("add {CA_CERTIFICATE} to it, or remove it; if it has the issuer of that CA, add load_balancing.ca_file to `accept`"));
+        if step.required_platform()?.accepts("load_balancing.ca_file") {
+            return Ok(step.out.emit(&Finding { status: Status::Warn, ..finding })?);
+        }
+        return Err(finding.into());
     }
     step.change(path, if exists(path) { Action::Update } else { Action::Create }, |_| {
         for file in [path, WRITTEN_CA].map(Path::new) {

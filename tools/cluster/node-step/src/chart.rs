@@ -40,8 +40,14 @@ pub(crate) fn lacks_definitions(step: &Step, chart: &str) -> cli::Result<bool> {
     Ok(has_objects(&definitions) && text(&step.run(&get, &definitions)?.stderr).contains("(NotFound)"))
 }
 
-/// Returns the manifest that an upgrade would apply; an empty one if Helm fails.
-pub(crate) fn render(step: &Step, name: &str, namespace: &str, chart: &str, values: &str) -> String {
+/// Returns the manifest that an upgrade would apply.
+pub(crate) fn render(
+    step: &Step,
+    name: &str,
+    namespace: &str,
+    chart: &str,
+    values: &str,
+) -> cli::Result<String> {
     let words = [
         "helm",
         "template",
@@ -56,7 +62,7 @@ pub(crate) fn render(step: &Step, name: &str, namespace: &str, chart: &str, valu
     ];
     // With the cluster, a chart sees its APIs and looks up its own Secrets.
     let with_cluster = step.read(&[&words[..], &["--is-upgrade", "--dry-run=server"]].concat());
-    with_cluster.or_else(|_| step.read(&words)).unwrap_or_default()
+    with_cluster.or_else(|_| step.read(&words))
 }
 
 /// Returns an empty manifest if there is no such release.

@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use records::{Action, Finding, Severity, Status};
 use serde::Deserialize;
 
-use crate::objects::{Object, Objects, has_objects, parse};
-use crate::step::{Result, Step, failure, text, with_retries};
+use crate::objects::{annotate, kind, label, on_object, parse, split};
+use crate::step::{Result, Step, with_retries};
+
+/// Marks an object that has left an add-on but stays, so that another add-on may have it.
+pub(crate) const RELEASED: &str = "bareplane/released-by";
 
 /// The kinds whose deletion takes data along.
 const DATA_KINDS: [&str; 6] = [
@@ -27,6 +30,10 @@ pub(crate) struct Deletion {
     pub(crate) named: BTreeSet<String>,
     /// The others with data.
     pub(crate) kept: BTreeSet<String>,
+    /// Those that another add-on has, or is about to get.
+    pub(crate) moved: BTreeSet<String>,
+    /// Those of them that the other add-on does not have yet.
+    pub(crate) unclaimed: BTreeSet<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -52,43 +59,6 @@ struct ClaimMetadata {
 struct Owner {
     kind: String,
     name: String,
-}
-
-/// Returns the resource, the namespace and the name.
-fn split(line: &str) -> [&str; 3] {
-    let mut words = line.splitn(3, ' ');
-    [(); 3].map(|()| words.next().unwrap_or_default())
-}
-
-fn kind(line: &str) -> &str {
-    line.split(['.', ' ']).next().unwrap_or_default()
-}
-
-/// Returns `kind/name`, by which the user names an object.
-fn label(line: &str) -> String {
-    format!("{}/{}", kind(line).to_lowercase(), split(line)[2])
-}
-
-/// Returns those of a manifest's objects that the cluster has.
-pub(crate) fn existing_objects(step: &Step, manifest: &str) -> cli::Result<BTreeSet<String>> {
-    if !has_objects(manifest) {
-        return Ok(BTreeSet::new());
-    }
-    let words = ["kubectl", "get", "-f", "-", "--ignore-not-found", "-o", "json"];
-    let reply = with_retries(|| {
-        let output = step.run(&words, manifest)?;
-        // An object whose definition is missing does not exist either.
-        let is_harmless = |line: &str| {
-            ["no matches for kind", "ensure CRDs", "Warning:"].iter().any(|it| line.contains(it))
-        };
-        let errors = text(&output.stderr);
-        let is_complete = output.exit.success() || (!errors.is_empty() && errors.lines().all(is_harmless));
-        if is_complete { Ok(text(&output.stdout)) } else { Err(failure(&words, &output)) }
-    })?;
-    if reply.trim().is_empty() {
-        return Ok(BTreeSet::new());
-    }
-    Ok(parse::<Objects>(&reply)?.into_list().iter().map(Object::line).collect())
 }
 
 impl Deletion {
@@ -126,19 +96,20 @@ impl Deletion {
 
     /// Makes `helm upgrade` spare the objects that stay.
     pub(crate) fn protect_from_helm(&self, step: &Step) -> Result {
-        self.kept.iter().map(|line| split(line)).try_for_each(|[resource, namespace, name]| {
-            step.call(&[
-                "kubectl",
-                "-n",
-                namespace,
-                "annotate",
-                "--overwrite",
-                "--",
-                resource,
-                name,
-                "helm.sh/resource-policy=keep",
-            ])
-        })
+        self.kept
+            .union(&self.moved)
+            .try_for_each(|line| annotate(step, line, &["helm.sh/resource-policy=keep"]))
+    }
+
+    /// Lets the chart that gets a moved object delete it one day.
+    pub(crate) fn end_protection(&self, step: &Step) -> Result {
+        self.moved.iter().try_for_each(|line| annotate(step, line, &["helm.sh/resource-policy-"]))
+    }
+
+    /// Marks the objects that stay, before they leave the add-on's record.
+    pub(crate) fn release(&self, step: &Step, addon: &str) -> Result {
+        let annotation = format!("{RELEASED}={addon}");
+        self.kept.union(&self.unclaimed).try_for_each(|line| annotate(step, line, &[&annotation]))
     }
 
     /// Deletes the objects that do not stay.
@@ -173,22 +144,8 @@ impl Deletion {
 }
 
 pub(crate) fn delete(step: &Step, objects: &BTreeSet<String>) -> Result {
-    objects.iter().map(|line| split(line)).try_for_each(|[resource, namespace, name]| {
-        let words = [
-            "kubectl",
-            "-n",
-            namespace,
-            "delete",
-            "--ignore-not-found",
-            "--wait=false",
-            "--",
-            resource,
-            name,
-        ];
-        match step.read(&words) {
-            // Its definition is gone, and so is the object.
-            Err(error) if error.to_string().contains("doesn't have a resource type") => Ok(()),
-            result => Ok(result.map(drop)?),
-        }
-    })
+    for line in objects {
+        on_object(step, line, &["delete", "--ignore-not-found", "--wait=false"], &[])?;
+    }
+    Ok(())
 }

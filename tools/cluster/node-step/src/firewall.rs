@@ -8,6 +8,7 @@ use node::{HostFirewall, Options, Requirements};
 use platform::PortRange;
 use records::{Action, Finding, Severity, Status};
 
+use crate::Mode;
 use crate::rollback::{self, Undo, remove, write};
 use crate::step::{Result, Step, exists, read_file};
 
@@ -43,12 +44,17 @@ WantedBy=sysinit.target nftables.service
 
 pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     let _lock = step.lock()?;
-    rollback::run(step)?;
+    if step.mode != Mode::Check {
+        rollback::run(step)?;
+    }
     let platform = &step.required_platform()?;
     let host = platform.host(&step.host).ok_or_else(|| {
         Error::invalid("reading the platform document", format!("no host is called {}", step.host))
     })?;
     let mut firewall = HostFirewall::new(&Requirements { platform, host, options: Options::default() });
+    if step.mode == Mode::Check {
+        return firewall.map_or(Ok(()), |firewall| report_closed_services(step, &firewall));
+    }
     if let Some(firewall) = firewall.as_mut().filter(|firewall| !firewall.untracked_ports.is_empty())
         && has_other_tracking(step)
     {
@@ -129,13 +135,33 @@ pub(crate) fn install(step: &Step, rules: &str) -> Result {
     write(LISTING, &step.read(&LIST)?)
 }
 
-fn warn_of_closed_ports(step: &mut Step, firewall: &HostFirewall) -> Result {
+/// Returns the ports on which programs listen, and which the firewall closes, each with its program.
+fn closed_ports(step: &Step, firewall: &HostFirewall) -> Vec<(PortRange, String)> {
     let sockets = step.read(&["ss", "-Hlntup"]).unwrap_or_else(|error| {
         cli::warn(format!("the ports that the firewall closes are not checked: {error}"));
         String::new()
     });
     let closed = sockets.lines().filter_map(parse_socket).filter(|(port, _)| !firewall.is_open(*port));
-    let closed: BTreeSet<_> = closed.map(|(port, program)| format!("{port} ({program})")).collect();
+    closed.map(|(port, program)| (port, program.to_owned())).collect()
+}
+
+/// Leaves UDP out, since most such sockets are those of clients.
+fn report_closed_services(step: &mut Step, firewall: &HostFirewall) -> Result {
+    let services = closed_ports(step, firewall).into_iter().filter(|(port, _)| !port.is_udp);
+    for (port, program) in
+        services.map(|(port, program)| (port.to_string(), program)).collect::<BTreeSet<_>>()
+    {
+        let why = format!("the firewall would close the port on which {program} listens");
+        let fix =
+            format!("if pods or other machines need it, write `firewall: {{open: [{{port: {port}}}]}}`");
+        step.out.emit(&step.finding("closed-port", &why, &fix).with_current(port))?;
+    }
+    Ok(())
+}
+
+fn warn_of_closed_ports(step: &mut Step, firewall: &HostFirewall) -> Result {
+    let closed = closed_ports(step, firewall);
+    let closed: BTreeSet<_> = closed.iter().map(|(port, program)| format!("{port} ({program})")).collect();
     if closed.is_empty() {
         return Ok(());
     }

@@ -26,21 +26,26 @@
 
 mod access;
 mod addon;
+mod addon_record;
 mod backup_timer;
 mod balancer;
 mod chart;
 mod cluster;
 mod deletion;
+mod dry_run;
 mod firewall;
 mod hardening;
 mod kubeconfig;
 mod node_groups;
 mod objects;
+mod ownership;
 mod packages;
 mod pod_security;
 mod redact;
 mod reset;
+mod restored_access;
 mod rollback;
+mod site_secrets;
 mod sources;
 mod step;
 
@@ -88,7 +93,7 @@ enum Command {
     Renew(WithMode<cluster::JoinArgs>),
     /// Join the cluster, with a second try
     Join(WithMode<cluster::JoinArgs>),
-    /// Give nodes the labels and taints of their groups
+    /// Give nodes the labels and taints of their groups; `check` names the pods that they would evict
     NodeGroups(WithMode<node_groups::Args>),
     /// Exempt namespaces from Pod Security; `check` names the pods that it would refuse
     PodSecurity(WithMode<pod_security::Args>),
@@ -96,11 +101,11 @@ enum Command {
     Manifest(WithMode<cluster::Manifest>),
     /// Replace a DNS pod if all run on one node, although another is ready
     SpreadDns(WithMode<()>),
-    /// Install or remove an add-on whose files are in DIR/addons
+    /// Install or remove an add-on whose files are in DIR/addons; `check` tries its objects against the API
     Addon(WithMode<addon::Args>),
     /// Set up the timer that backs up a control plane; `check` only validates the schedule
     BackupTimer(WithMode<backup_timer::Args>),
-    /// Load or remove the document's firewall; needs `confirm`
+    /// Load or remove the document's firewall; needs `confirm`. `check` names the services that it would close
     Firewall(WithMode<rollback::Args>),
     /// Fix what os-audit finds; needs `confirm`
     Hardening(WithMode<rollback::Args>),
@@ -112,7 +117,7 @@ enum Command {
     Identify,
     /// Run `kubeadm reset`, and remove what it leaves
     Reset(WithMode<reset::Args>),
-    /// Stop haproxy and keepalived, and remove the CA's certificate
+    /// Stop haproxy, keepalived and the agents, and remove their secrets and the CA's certificate
     #[command(alias = "stop_balancer")]
     StopBalancer(WithMode<()>),
     /// Check the cluster's name, and bind a user to a role
@@ -123,6 +128,10 @@ enum Command {
     Access,
     /// Delete the bindings that `bind` has made for a user
     Withdraw(WithMode<access::User>),
+    /// Note who has which role, before a restore
+    SaveAccess(WithMode<()>),
+    /// Withdraw the roles that a restore has brought back
+    ReviewAccess(WithMode<()>),
 }
 
 #[derive(Group)]
@@ -148,7 +157,7 @@ impl<T: Group> WithMode<T> {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
@@ -172,6 +181,8 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::Balancer(call) => call.run(step, balancer::set_up),
         Command::BalancerCa(call) => call.run(step, |step, ()| balancer::reload_ca(step)),
         Command::Access => access::list(step),
+        Command::SaveAccess(call) => call.run(step, |step, ()| restored_access::save(step)),
+        Command::ReviewAccess(call) => call.run(step, |step, ()| restored_access::review(step)),
         Command::Withdraw(call) => call.run(step, access::withdraw),
         Command::Renew(call) => call.run(step, |step, args| args.run(step, "renew")),
         Command::Join(call) => call.run(step, |step, args| args.run(step, step.verb())),

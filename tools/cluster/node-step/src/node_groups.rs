@@ -8,12 +8,12 @@ use std::fs;
 use clap::Args as Group;
 use cli::Context;
 use platform::{NodeSettings, Taint};
-use records::Action;
+use records::{Action, Finding};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::objects;
 use crate::step::{ADMIN_CONF, Result, Step, exists, with_retries};
+use crate::{Mode, objects};
 
 const ANNOTATION: &str = "bareplane/node-groups";
 /// Makes cluster-up run this step although the document has no groups any more.
@@ -50,6 +50,12 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
         let (node, settings) = (index.map(|index| nodes.swap_remove(index)), platform.node_settings(host));
         let Some((_, diff)) = merge_patch(node.unwrap_or(&Value::Null), &settings) else { continue };
         let object = format!("node/{}", node.map_or(&*host.name, |node| text(&node["metadata"]["name"])));
+        if step.mode == Mode::Check {
+            if let Some(node) = node {
+                report_evictions(step, &host.name, node, &settings)?;
+            }
+            continue;
+        }
         if step.is_apply() {
             // The patch has the version that was read, so it fails if a controller has changed the taints since.
             with_retries(|| match merge_patch(&get(step, &object)?, &settings) {
@@ -66,6 +72,41 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
         fs::remove_dir(MARKER_DIR).context(format!("removing {MARKER_DIR}"))?;
     }
     Ok(())
+}
+
+/// Names the pods that a new taint would evict at once, without a drain or a disruption budget.
+fn report_evictions(step: &mut Step, host: &str, node: &Value, settings: &NodeSettings) -> Result {
+    let present: Vec<_> = items(&node["spec"]["taints"]).map(parse_taint).collect();
+    let selector = format!("--field-selector=spec.nodeName={}", text(&node["metadata"]["name"]));
+
+    for taint in
+        settings.taints.iter().filter(|taint| taint.effect == "NoExecute" && !present.contains(taint))
+    {
+        let pods: Value =
+            objects::parse(&step.read(&["kubectl", "get", "pods", "-A", &selector, "--output=json"])?)?;
+        let evicted: Vec<_> = items(&pods["items"])
+            .filter(|pod| is_evicted(pod, taint))
+            .map(|pod| format!("{}/{}", text(&pod["metadata"]["namespace"]), text(&pod["metadata"]["name"])))
+            .collect();
+        if !evicted.is_empty() {
+            let why =
+                format!("the taint {taint} would evict pods from {host} at once, whatever their budgets say");
+            let fix = "first give the group the effect NoSchedule, and drain its nodes; or let the pods tolerate it";
+            let finding = step.finding("taint-evicts", &why, fix).with_current(evicted.join(", "));
+            step.out.emit(&Finding { target: host.to_owned(), ..finding })?;
+        }
+    }
+    Ok(())
+}
+
+fn is_evicted(pod: &Value, taint: &Taint) -> bool {
+    let tolerates = |toleration: &Value| {
+        let has_key = ["", &taint.key].contains(&text(&toleration["key"]));
+        let has_value = toleration["operator"] == "Exists" || text(&toleration["value"]) == taint.value;
+        has_key && has_value && ["", "NoExecute"].contains(&text(&toleration["effect"]))
+    };
+    let is_finished = ["Succeeded", "Failed"].contains(&text(&pod["status"]["phase"]));
+    !is_finished && !items(&pod["spec"]["tolerations"]).any(tolerates)
 }
 
 fn get(step: &Step, object: &str) -> cli::Result<Value> {
@@ -129,6 +170,23 @@ fn merge_patch(node: &Value, settings: &NodeSettings) -> Option<(Value, String)>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_matching_toleration_keeps_a_pod() {
+        let taint = parse_taint(&json!({"key": "dedicated", "value": "db", "effect": "NoExecute"}));
+        for (toleration, expected) in [
+            (json!({"operator": "Exists"}), false),
+            (json!({"key": "dedicated", "value": "db"}), false),
+            (json!({"key": "dedicated", "value": "web"}), true),
+            (json!({"key": "dedicated", "operator": "Exists", "effect": "NoSchedule"}), true),
+        ] {
+            assert_eq!(
+                is_evicted(&json!({"spec": {"tolerations": [toleration]}}), &taint),
+                expected,
+                "{toleration}"
+            );
+        }
+    }
 
     #[test]
     fn removes_only_what_came_from_the_document() {

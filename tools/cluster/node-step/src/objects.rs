@@ -6,6 +6,8 @@ use cli::Context;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use crate::step::{Result, Step, failure, text, with_retries};
+
 const MAX_DIFF_LINES: usize = 200;
 
 /// The reply of `kubectl get -f`.
@@ -28,6 +30,7 @@ impl Objects {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Object {
+    #[serde(default)]
     api_version: String,
     kind: String,
     pub(crate) metadata: Metadata,
@@ -36,11 +39,20 @@ pub(crate) struct Object {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Metadata {
     pub(crate) name: String,
     namespace: Option<String>,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
+    #[serde(default)]
+    managed_fields: Vec<ManagedFields>,
+}
+
+#[derive(Deserialize)]
+struct ManagedFields {
+    manager: String,
+    subresource: Option<String>,
 }
 
 impl Object {
@@ -56,6 +68,16 @@ impl Object {
 
     pub(crate) fn line(&self) -> String {
         format!("{} {} {}", self.resource(), self.namespace(), self.metadata.name)
+    }
+
+    pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
+        self.metadata.annotations.get(key).map(String::as_str)
+    }
+
+    /// Returns the programs that have written its fields, apart from its status.
+    pub(crate) fn managers(&self) -> impl Iterator<Item = &str> {
+        let entries = self.metadata.managed_fields.iter().filter(|entry| entry.subresource.is_none());
+        entries.map(|entry| entry.manager.as_str())
     }
 
     /// Returns kubectl's words that wait until it is ready, if it can be waited for.
@@ -78,6 +100,76 @@ impl Object {
 
 pub(crate) fn parse<T: DeserializeOwned>(reply: &str) -> cli::Result<T> {
     serde_json::from_str(reply).unavailable("reading kubectl's reply")
+}
+
+fn parse_objects(reply: &str) -> cli::Result<Vec<Object>> {
+    if reply.trim().is_empty() { Ok(Vec::new()) } else { Ok(parse::<Objects>(reply)?.into_list()) }
+}
+
+/// Returns those of a manifest's objects that the cluster has.
+pub(crate) fn existing(step: &Step, manifest: &str) -> cli::Result<Vec<Object>> {
+    if !has_objects(manifest) {
+        return Ok(Vec::new());
+    }
+
+    let words = ["kubectl", "get", "-f", "-", "--ignore-not-found", "--show-managed-fields", "-o", "json"];
+    let reply = with_retries(|| {
+        let output = step.run(&words, manifest)?;
+        // An object whose definition is missing does not exist either.
+        let is_harmless = |line: &str| {
+            ["no matches for kind", "ensure CRDs", "Warning:"].iter().any(|it| line.contains(it))
+        };
+        let errors = text(&output.stderr);
+        let is_complete = output.exit.success() || (!errors.is_empty() && errors.lines().all(is_harmless));
+        if is_complete { Ok(text(&output.stdout)) } else { Err(failure(&words, &output)) }
+    })?;
+    parse_objects(&reply)
+}
+
+/// As [`existing`], with a line for each object.
+pub(crate) fn existing_lines(step: &Step, manifest: &str) -> cli::Result<BTreeSet<String>> {
+    Ok(existing(step, manifest)?.iter().map(Object::line).collect())
+}
+
+/// Returns the resource, the namespace and the name in an object's line.
+pub(crate) fn split(line: &str) -> [&str; 3] {
+    let mut words = line.splitn(3, ' ');
+    [(); 3].map(|()| words.next().unwrap_or_default())
+}
+
+pub(crate) fn kind(line: &str) -> &str {
+    line.split(['.', ' ']).next().unwrap_or_default()
+}
+
+/// Returns `kind/name`, by which the user names an object.
+pub(crate) fn label(line: &str) -> String {
+    format!("{}/{}", kind(line).to_lowercase(), split(line)[2])
+}
+
+/// Runs kubectl on the object of a line. The reply is empty if its definition is gone, and the object with it.
+pub(crate) fn on_object(step: &Step, line: &str, command: &[&str], operands: &[&str]) -> cli::Result<String> {
+    let [resource, namespace, name] = split(line);
+    let words = [&["kubectl", "-n", namespace], command, &["--", resource, name], operands].concat();
+    match step.read(&words) {
+        Err(error) if error.to_string().contains("doesn't have a resource type") => Ok(String::new()),
+        result => result,
+    }
+}
+
+/// Returns the object of a line; `None` if the cluster lacks it.
+pub(crate) fn fetch(step: &Step, line: &str) -> cli::Result<Option<Object>> {
+    let get = ["get", "--ignore-not-found", "--show-managed-fields", "-o", "json"];
+    Ok(parse_objects(&with_retries(|| on_object(step, line, &get, &[]))?)?.pop())
+}
+
+pub(crate) fn annotate(step: &Step, line: &str, annotations: &[&str]) -> Result {
+    Ok(on_object(step, line, &["annotate", "--overwrite"], annotations).map(drop)?)
+}
+
+/// Makes this the namespace of objects that name none. With `--namespace`, kubectl would refuse those that name
+/// another.
+pub(crate) fn use_namespace(step: &Step, namespace: &str) -> Result {
+    step.call(&["kubectl", "config", "set-context", "--current", "--namespace", namespace])
 }
 
 pub(crate) fn lines(text: &str) -> BTreeSet<String> {

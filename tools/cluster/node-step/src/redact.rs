@@ -1,4 +1,4 @@
-//! Keeps an add-on's values out of diffs and error messages. Any of them may be a password.
+//! Keeps an add-on's secrets out of diffs and error messages.
 
 use serde_json::Value;
 

@@ -4,12 +4,12 @@ use std::fs;
 
 use clap::{Args as Group, ValueEnum};
 use cli::{Context, Error};
-use cluster_records::{AppliedDocument, NodeIdentity};
+use cluster_records::NodeIdentity;
 use platform::ApiServer;
 use records::Action;
 
 use crate::step::{ADMIN_CONF, CA_CERTIFICATE, KUBELET_CONF, Result, Step, exists, failure, read_file, text};
-use crate::{backup_timer, balancer, kubeconfig};
+use crate::{backup_timer, balancer, kubeconfig, site_secrets};
 
 /// Exists while a reset is unfinished. It keeps what `kubeadm reset` deletes but a rerun needs.
 const PENDING: &str = "/var/lib/bareplane/reset";
@@ -26,6 +26,12 @@ pub(crate) struct Args {
     /// What stays; '' for nothing more
     #[arg(default_value = "", hide_default_value = true)]
     keep: Keep,
+    /// The directory of this host's backups
+    #[arg(long, value_name = "DIR", default_value_t = platform::Backup::default().dir)]
+    backups: String,
+    /// Delete them, instead of naming them
+    #[arg(long)]
+    delete_backups: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -52,6 +58,8 @@ pub(crate) fn identify(step: &mut Step) -> Result {
 pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
     let _lock = step.lock()?;
     disable_units(step, [backup_timer::TIMER])?;
+    site_secrets::remove_agents(step)?;
+    site_secrets::remove_root_kubeconfig(step)?;
     let traces = [
         KUBELET_CONF,
         ADMIN_CONF,
@@ -72,11 +80,9 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
         step,
         &["/etc/kubernetes/tmp", "/etc/kubernetes/audit", "/var/lib/bareplane/node-replace", ROLL_STATE],
     )?;
-    // These hold the cluster's keys, its document, and the login to its backups.
-    remove(
-        step,
-        &["/var/lib/bareplane/renew", AppliedDocument::PATH, "/etc/bareplane/agents/backup-secret"],
-    )?;
+    site_secrets::remove_copies(step)?;
+    site_secrets::settle_backups(step, &args.backups, args.delete_backups)?;
+
     // The lock stays, since another command may be waiting for it.
     let state: Vec<_> = list(NODE_STATE).into_iter().filter(|path| !path.ends_with("/lock")).collect();
     if !state.is_empty() {
@@ -93,11 +99,12 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
 pub(crate) fn stop_balancer(step: &mut Step) -> Result {
     let _lock = step.lock()?;
     disable_units(step, balancer::UNITS.into_iter().rev())?;
+    site_secrets::remove_agents(step)?;
     remove(step, &[CA_CERTIFICATE, ROLL_STATE])
 }
 
 /// Returns the paths of a directory's entries, in order.
-fn list(directory: &str) -> Vec<String> {
+pub(crate) fn list(directory: &str) -> Vec<String> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut paths: Vec<_> = entries.map(|entry| entry.path().display().to_string()).collect();
     paths.sort();
@@ -108,7 +115,7 @@ fn delete(step: &Step, path: &str) -> Result {
     step.call(&["rm", "-rf", "--one-file-system", "--", path])
 }
 
-fn remove(step: &mut Step, paths: &[&str]) -> Result {
+pub(crate) fn remove(step: &mut Step, paths: &[&str]) -> Result {
     let mut existing = paths.iter().filter(|path| exists(path));
     existing.try_for_each(|path| step.change(path, Action::Delete, |step| delete(step, path)))
 }
@@ -162,7 +169,13 @@ fn reset_kubeadm(step: &Step, keep: Keep) -> Result {
     }
     let etcd_dir = read_file(&format!("{PENDING}/etcd-dir"));
     if !etcd_dir.trim().is_empty() {
-        delete(step, &format!("{}/member", etcd_dir.trim()))?;
+        // A restore leaves the former data beside the member's.
+        let member = format!("{}/member", etcd_dir.trim());
+        for path in list(etcd_dir.trim()) {
+            if path == member || path.starts_with(&format!("{member}.before-")) {
+                delete(step, &path)?;
+            }
+        }
     }
     let saved_ca = format!("{PENDING}/ca.crt");
     if exists(&saved_ca) {

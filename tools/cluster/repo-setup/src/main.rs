@@ -233,7 +233,7 @@ fn parse_fingerprint(text: &str) -> Result<String, String> {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    cli::main(&cli::tool!().for_people(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

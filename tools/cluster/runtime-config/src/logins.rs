@@ -5,19 +5,10 @@
 
 use crate::config::{GRPC_PLUGIN, IMAGES_PLUGIN};
 use crate::desired::DesiredConfig;
+pub(crate) use node::registry_logins::split;
+use node::registry_logins::{BEGIN, END};
+
 use crate::toml_text::{TomlText, dotted_key, quoted};
-
-const BEGIN: &str = "# BEGIN logins of cluster.registries, written by runtime-config\n";
-const END: &str = "# END logins of cluster.registries\n";
-
-/// Returns the text without the block, and the block.
-pub(crate) fn split(text: &str) -> (String, String) {
-    let parts = text.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?)));
-    match parts {
-        Some((before, (tables, after))) => (format!("{before}{after}"), format!("{BEGIN}{tables}{END}")),
-        None => (text.to_owned(), String::new()),
-    }
-}
 
 /// Returns the block for a file's version; `None` if a password was not given.
 pub(crate) fn render(desired: &DesiredConfig, config: &TomlText) -> Option<String> {

@@ -15,6 +15,7 @@ pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     let yaml_tree = yaml::parse(text)?;
     let problems = Problems::default();
     let pipeline = parse_pipeline(&Field::root(&yaml_tree, &problems));
+    yaml::refuse_empty_protections(text, &yaml_tree, &PROTECTIONS, &problems);
     match pipeline {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
         _ => Err(yaml::DocumentKind { key: "stages", file_name: "ci.yaml", examples: "" }
@@ -22,16 +23,12 @@ pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     }
 }
 
-/// Returns a warning for each protection whose key has no value.
-pub(crate) fn empty_protections(text: &str) -> Vec<Problem> {
-    let protections = [
-        Protection::new("stages.**.approval", "true", "the stage runs without an approval"),
-        Protection::new("stages.**.branches", "[main]", "it does not limit the stage to any branches"),
-        Protection::new("stages.**.tags", "[\"v*\"]", "it does not limit the stage to any tags"),
-        Protection::new("stages.**.user", "\"1000\"", "the container keeps its default user"),
-    ];
-    yaml::empty_protections(text, &protections)
-}
+const PROTECTIONS: [Protection; 4] = [
+    Protection::new("stages.**.approval", "true", "the stage runs without an approval"),
+    Protection::new("stages.**.branches", "[main]", "it does not limit the stage to any branches"),
+    Protection::new("stages.**.tags", "[\"v*\"]", "it does not limit the stage to any tags"),
+    Protection::new("stages.**.user", "\"1000\"", "the container keeps its default user"),
+];
 
 fn parse_pipeline(root: &Field) -> Option<Pipeline> {
     let mut keys = root.mapping()?;

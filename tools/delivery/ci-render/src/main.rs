@@ -165,8 +165,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let pipeline =
-        args.document.parse_document_with_warnings(document::parse, document::empty_protections)?;
+    let pipeline = args.document.parse_document(document::parse)?;
     let (rendered_text, warnings) = match args.target {
         Target::Jenkins => (Ok(jenkins::render(&pipeline)), jenkins::warnings(&pipeline)),
         Target::Gitlab => (gitlab::render(&pipeline), gitlab::warnings(&pipeline)),

@@ -191,8 +191,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Some(Command::Lint(args)) = &args.command {
         return lint::run(args, out);
     }
-    let platform =
-        args.document.parse_document_with_warnings(platform::parse, platform::empty_protections)?;
+    let platform = args.document.parse_document(platform::parse)?;
     let mut setups = build_setups(args, &platform)?;
     if let Some(directory) = &args.current_sysctls {
         let backlog = Backlog::at_least_current(directory)?;

@@ -29,7 +29,7 @@ struct User {
 
 impl Users {
     pub(crate) fn read(file: &Input) -> Result<Self> {
-        let users_file = file.parse_document_with_warnings(parse, empty_protections)?;
+        let users_file = file.parse_document(parse)?;
         let read_secret = |source: &SecretRef| {
             let mut source = source.clone();
             file.locate_secrets(&mut source);
@@ -61,22 +61,16 @@ impl Users {
     }
 }
 
-fn empty_protections(text: &str) -> Vec<Problem> {
-    let protections = [
-        yaml::Protection::new("communities", "[env:COMMUNITY]", "every community is accepted"),
-        yaml::Protection::new("users.*.password", "env:PASSWORD", "this user's traps need no password"),
-        yaml::Protection::new(
-            "users.*.privacy_password",
-            "env:PRIVACY",
-            "this user's traps need no encryption",
-        ),
-    ];
-    yaml::empty_protections(text, &protections)
-}
+const PROTECTIONS: [yaml::Protection; 3] = [
+    yaml::Protection::new("communities", "[env:COMMUNITY]", "every community is accepted"),
+    yaml::Protection::new("users.*.password", "env:PASSWORD", "this user's traps need no password"),
+    yaml::Protection::new("users.*.privacy_password", "env:PRIVACY", "this user's traps need no encryption"),
+];
 
 fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
+    yaml::refuse_empty_protections(text, &tree, &PROTECTIONS, &problems);
     let users_file = Field::root(&tree, &problems).mapping().map(|mut keys| {
         keys.required("version", |field| field.integer(1..=1_u32));
         let users_file = UsersFile {

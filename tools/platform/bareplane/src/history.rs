@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use cli::{Answer, Context, Out, Result};
+use cluster_records::{AppliedChange, AppliedDocument};
 use host_records::HostEntry;
 use platform_records::HistoryEntry;
 use process::RunOptions;
@@ -16,6 +17,7 @@ use crate::remote::{HostResult, RemoteArgs, shell_line};
 const SCRIPT: &str = include_str!("../templates/history.sh");
 const STATE_DIR: &str = "/var/lib/bareplane";
 const LOCALHOST: &str = "localhost";
+const MAX_SPREAD_OF_COPIES: Duration = Duration::from_mins(1);
 /// The commands whose undo finds its server in the platform document.
 const PLATFORM_COMMANDS: [&str; 3] = ["es-setup", "kibana-objects", "zbx-sync"];
 /// Without these, lb-apply restores the files but leaves the daemons as they are.
@@ -52,6 +54,8 @@ enum Journal {
         time: String,
         tool: String,
         changes: Vec<String>,
+        by: Option<String>,
+        state: Option<String>,
     },
 }
 
@@ -66,15 +70,22 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     let mut results = args.remote.run_script(&platform, SCRIPT, &[STATE_DIR], *args.timeout)?;
     results.push(read_local(&platform.cluster.name, *args.timeout)?);
     let hosts: BTreeMap<_, _> = platform.host_entries().map(|host| (host.name.clone(), host)).collect();
-    let (mut entries, mut is_complete) = (Vec::new(), true);
+    let mut entries = Vec::new();
+    let mut applies = Vec::new();
+    let mut is_complete = true;
     for result in &results {
         let mut problems: Vec<_> = result.failure().into_iter().collect();
         for [time, path, json] in
             result.stdout.iter().flat_map(|output| output.lines()).filter_map(split_line)
         {
-            match parse_entry(&args.remote, hosts.get(&result.host), time, path, json) {
-                Some(entry) => entries.push(entry),
-                None => problems.push(format!("{path} is damaged, or from a later release")),
+            let is_read = if path == "applied.json" {
+                parse_applied(&result.host, json).map(|found| applies.extend(found))
+            } else {
+                parse_entry(&args.remote, hosts.get(&result.host), time, path, json)
+                    .map(|entry| entries.push(entry))
+            };
+            if is_read.is_none() {
+                problems.push(format!("{path} is damaged, or from a later release"));
             }
         }
         is_complete &= problems.is_empty();
@@ -82,6 +93,7 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
             .iter()
             .for_each(|problem| cli::warn(format!("{}: history incomplete: {problem}", result.host)));
     }
+    let mut entries = merge_runs(entries, applies);
     let oldest = args.since.and_then(|since| SystemTime::now().checked_sub(*since));
     entries.retain(|entry| {
         !entry.changes.is_empty()
@@ -90,6 +102,8 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     entries.sort_by_cached_key(|entry| {
         (values::time::parse_system_time(&entry.time), entry.host.clone(), entry.journal)
     });
+    drop_copies_of_rolls(&mut entries);
+
     if is_text {
         out.write(entries.iter().map(render).collect::<String>().as_bytes())?;
     } else {
@@ -99,6 +113,61 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
         cli::info("no changes found");
     }
     Ok(Answer::from(is_complete))
+}
+
+/// Returns the runs that have changed keys, by the applied document. A backup brings it to machines without a history.
+fn parse_applied(host: &str, json: &str) -> Option<Vec<HistoryEntry>> {
+    let record: AppliedDocument = serde_json::from_str(json).ok()?;
+    let runs = record.changes.chunk_by(|first, second| first.time == second.time);
+    let entry = |changes: &[AppliedChange]| HistoryEntry {
+        time: changes[0].time.clone(),
+        host: host.to_owned(),
+        tool: "cluster-up".to_owned(),
+        by: Some(changes[0].by.clone()),
+        journal: None,
+        state: if changes.iter().any(|change| change.is_pending) { "interrupted" } else { "done" }.to_owned(),
+        changes: changes.iter().map(|change| change.key.clone()).collect(),
+        undo: None,
+    };
+    Some(runs.map(entry).collect())
+}
+
+/// Leaves one entry for each run of a flow. Every control plane has its start, and its end if it has reached that.
+fn merge_runs(entries: Vec<HistoryEntry>, applies: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
+    let (notes, mut others): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.by.is_some());
+    let mut runs: BTreeMap<_, HistoryEntry> = BTreeMap::new();
+    for note in notes {
+        let key = (note.time.clone(), note.by.clone());
+        if runs.get(&key).is_none_or(|known| known.state == "interrupted") {
+            runs.insert(key, note);
+        }
+    }
+    for apply in applies {
+        runs.entry((apply.time.clone(), apply.by.clone())).or_insert(apply);
+    }
+
+    others.extend(runs.into_values());
+    others
+}
+
+/// Each host that keeps a roll's journal has noted its end. The entries are in the order of time.
+fn drop_copies_of_rolls(entries: &mut Vec<HistoryEntry>) {
+    // For each roll, the time of its latest occurrence, and the hosts that have noted that one.
+    let mut seen: BTreeMap<Vec<String>, (SystemTime, Vec<String>)> = BTreeMap::new();
+    entries.retain(|entry| {
+        let time = values::time::parse_system_time(&entry.time);
+        let Some(time) = time.filter(|_| entry.tool == "node-roll") else { return true };
+        match seen.get_mut(&entry.changes) {
+            Some((first, hosts)) if time < *first + MAX_SPREAD_OF_COPIES && !hosts.contains(&entry.host) => {
+                hosts.push(entry.host.clone());
+                false
+            }
+            _ => {
+                seen.insert(entry.changes.clone(), (time, vec![entry.host.clone()]));
+                true
+            }
+        }
+    });
 }
 
 /// Reads the journals that cluster-up keeps on this machine for the cluster's servers.
@@ -140,14 +209,22 @@ fn parse_entry(
         time: cli::rfc3339(modified_at).to_string(),
         host: host.map_or(LOCALHOST, |host| &host.name).to_owned(),
         tool: tool.to_owned(),
+        by: None,
         journal: names.next().and_then(|number| number.parse().ok()),
         state: "done".to_owned(),
         changes: Vec::new(),
         undo: None,
     };
     let undo = match serde_json::from_str(json).ok()? {
-        Journal::LogLine { time, tool, changes } => {
-            return Some(HistoryEntry { time, tool, changes, ..entry });
+        Journal::LogLine { time, tool, changes, by, state } => {
+            return Some(HistoryEntry {
+                time,
+                tool,
+                by,
+                state: state.unwrap_or(entry.state),
+                changes,
+                ..entry
+            });
         }
         Journal::Files { state, files, settings } => {
             entry.state = if ["prepared", "undoing"].contains(&state.as_str()) {
@@ -179,13 +256,13 @@ fn parse_entry(
 fn render(entry: &HistoryEntry) -> String {
     let time = entry.time.chars().take(19).collect::<String>().replace('T', " ");
     let state = if entry.state == "done" { String::new() } else { format!(" ({})", entry.state) };
+    let actor = entry.by.as_ref().unwrap_or(&entry.host);
     let heading =
-        cli::wrap_text("", &format!("{time} UTC  {}  {}{state}", entry.host, entry.tool), crate::columns());
+        cli::wrap_text("", &format!("{time} UTC  {actor}  {}{state}", entry.tool), crate::columns());
+    let changes = if entry.by.is_some() { entry.changes.join(", ") } else { crate::abridged(&entry.changes) };
     // A command is never wrapped, so that it can be copied.
     let undo = entry.undo.as_ref().map(|undo| cli::wrap_text("    undo: ", undo, usize::MAX));
-    heading
-        + &cli::wrap_text("    ", &crate::abridged(&entry.changes), crate::columns())
-        + &undo.unwrap_or_default()
+    heading + &cli::wrap_text("    ", &changes, crate::columns()) + &undo.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -205,6 +282,36 @@ mod tests {
             platform::parse(include_str!("../../../../tests/fixtures/examples/platform.yaml")).unwrap();
         let remote = Args::parse_from(["t", "--become"]).remote;
         parse_entry(&remote, platform.host_entries().next().as_ref(), "86400.5", path, json)
+    }
+
+    #[test]
+    fn a_run_is_listed_once_with_its_last_state() {
+        let note = |time: &str, state: &str| {
+            let line = serde_json::json!({"time": time, "tool": "cluster-reset", "by": "ann@desk", "state": state, "changes": ["reset w1"]});
+            entry("history.ndjson", &line.to_string()).unwrap()
+        };
+        let notes = vec![
+            note("1", "interrupted"),
+            note("1", "failed"),
+            note("1", "interrupted"),
+            note("2", "interrupted"),
+        ];
+        let runs = merge_runs(notes, vec![note("2", "done"), note("3", "done")]);
+        let states: Vec<_> = runs.iter().map(|run| run.state.as_str()).collect();
+        assert_eq!(states, ["failed", "interrupted", "done"]);
+    }
+
+    #[test]
+    fn a_roll_is_listed_once_for_each_time_that_it_ran() {
+        let roll = |host: &str, second: u8| {
+            let line = format!(
+                r#"{{"time":"2027-01-02T03:04:{second}Z","tool":"node-roll","changes":["renew on cp1"]}}"#
+            );
+            HistoryEntry { host: host.into(), ..entry("history.ndjson", &line).unwrap() }
+        };
+        let mut entries = vec![roll("cp1", 10), roll("cp2", 11), roll("cp1", 40), roll("cp2", 40)];
+        drop_copies_of_rolls(&mut entries);
+        assert_eq!(entries, [roll("cp1", 10), roll("cp1", 40)]);
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub(crate) struct InitArgs {
     /// Name of the cluster, pipeline or Java module
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
-    /// Switch on add-ons, TLS, hardening, monitoring, logging, image updates, off-site backups and renewal, and write a scan policy too
+    /// Switch on add-ons, TLS, hardening, monitoring, logging, image updates and off-site backups, and write a scan policy too
     #[arg(long)]
     full: bool,
     /// Hosts that become balancers, as ssh reaches them
@@ -222,7 +222,7 @@ fn warn_of_missing_settings(hosts: &[Host], document: &str) {
         cli::warn_with_hint(
             format!("{} is reached through port {port}, but its sshd listens on {server_port}", host.name),
             format!(
-                "if you switch the firewall on, write `firewall: {{open: [{{port: {server_port}/tcp}}]}}`"
+                "the firewall needs that port: write `firewall: {{open: [{{port: {server_port}/tcp}}]}}`"
             ),
         );
     }
@@ -450,6 +450,31 @@ mod tests {
             platform.monitoring.is_some() && platform.logging.is_some() && platform.image_updates.is_some()
         );
         assert!(!platform.addons.is_empty() && platform.offsite().is_some());
+    }
+
+    /// Beside the site's facts, the template chooses versions and sizes. None of them protects anything.
+    #[test]
+    fn the_required_keys_give_the_same_cluster() {
+        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap();
+        let of_init = platform::parse(&with_sections(&text, false)).unwrap();
+
+        let written = serde_json::json!(of_init);
+        let required = serde_json::json!({
+            "version": 1,
+            "cluster": {"name": "shop", "kubernetes": of_init.cluster.kubernetes},
+            "network": written["network"],
+            "load_balancing": {"vrid": 51},
+            "defaults": written["defaults"],
+            "hosts": written["hosts"],
+        });
+        let by_hand = platform::parse(&required.to_string()).unwrap();
+
+        let keys: Vec<_> =
+            platform::changes(&by_hand, &of_init).into_iter().map(|change| change.key).collect();
+        let choices =
+            ["packages", "cluster.cni", "cluster.runtime", "cluster.failover", "cluster.max_open_files"];
+        assert_eq!(keys, choices);
+        assert!(by_hand.firewall.is_some() && by_hand.cluster.encryption.is_some());
     }
 
     #[test]

@@ -96,7 +96,8 @@
 //! `history` lists the undo journals of all hosts and of this machine, oldest first, each with the command that
 //! reverts it. Undo the newest first: an undo is refused if its files have changed since. By default a command
 //! keeps ten journals on a host, and one for a server. Packages, add-ons and rolls have no undo; they are listed
-//! from each host's `/var/lib/bareplane/history.ndjson`.
+//! from each host's `/var/lib/bareplane/history.ndjson`. So is each run of a flow that changed something, with its
+//! operator, the keys that it changed and the nodes that it joined, reset or restored.
 //!
 //! # Exit status
 //! 0 found, written, or healthy with at most warnings; 1 nothing found, a check failed or could not run, or a

@@ -16,7 +16,9 @@ main() {
       tr -d '\n' <"$file"
       echo
     done
-    [ ! -e "$dir/history.ndjson" ] || tail -n 1000 "$dir/history.ndjson" | sed 's/^/0\thistory.ndjson\t/'
+    for file in history.ndjson applied.json; do
+      [ ! -e "$dir/$file" ] || sed "s/^/0\t$file\t/" "$dir/$file" || exit 1
+    done
   done
 }
 main "$@" </dev/null

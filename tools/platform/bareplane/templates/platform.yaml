@@ -17,17 +17,8 @@ cluster:
   cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
   # A silent node loses its traffic after 20 s, and its pods 30 s later. `standard` waits 50 s, then 5 minutes.
   failover: fast
-  # Secrets are encrypted in etcd, and requests to the API are logged on each control plane.
-  encryption: {}
-  audit: {}
-  # Privileged pods are refused. An add-on that needs them gets `privileged: true`.
-  pod_security: baseline
-  # The cluster's CA signs the kubelets' certificates, and the API servers verify them.
-  kubelet_certificates: verified
-  # From the CIS benchmark. A pod's token then expires after an hour, so its client must read the file again.
-  api_server: {flags: {profiling: false, service-account-extend-token-expiration: false}}
-  controller_manager: {flags: {profiling: false}}
-  scheduler: {flags: {profiling: false}}
+  # Without any key: Secrets are encrypted, requests to the API are logged, privileged pods are refused, kubelets
+  # are verified, certificates are renewed, etcd is backed up every day, and each host has a firewall.
 # @upkeep@
 #  registry_mirrors: {docker.io: ["https://mirror.lan"]}
 #  node_groups: [{select: "name=w3", labels: {disk: ssd}, taints: ["dedicated=db:NoSchedule"]}]
@@ -53,8 +44,9 @@ defaults:
 hosts:
 @hosts@
 
-# Each host drops what its roles do not need. Open more with `open: [{port: 9100/tcp, allow: [10.1.0.0/16]}]`.
-firewall: {}
+# Each host drops what its roles do not need. To open more:
+#firewall:
+#  open: [{port: 9100/tcp, allow: [10.1.0.0/16]}]
 
 # The rest is optional.
 

@@ -1,5 +1,3 @@
-  # Each node renews its certificates when they have this long left, between 03:00 and 04:00.
-  certificate_renewal: {within: 60d}
   backup:
     # An encrypted copy of each daily backup. Instead of S3, url can be a mounted directory.
     offsite: {url: "s3://backups/kubernetes", endpoint: "https://s3.lan", recipients_file: /etc/bareplane/backup.pub}

@@ -203,8 +203,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let pipeline =
-        args.pipeline.parse_document_with_warnings(pipeline::parse, pipeline::empty_protections)?;
+    let pipeline = args.pipeline.parse_document(pipeline::parse)?;
     let errors = steps::validate(&pipeline);
     if !errors.is_empty() {
         return Err(Error::invalid_all(format!("reading {}", args.pipeline), errors));

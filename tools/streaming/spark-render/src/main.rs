@@ -304,9 +304,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (mut document, text) = args
         .pipeline
         .parse_document(|text| pipeline::parse(text).map(|document| (document, text.to_owned())))?;
-    for warning in pipeline::empty_protections(&text) {
-        cli::warn(format!("{}: {warning}", args.pipeline));
-    }
     document.spark.version = args.spark.clone().or(document.spark.version);
     if let Some(kafka) = &mut document.kafka {
         if kafka.takes_platform_login() {

@@ -1,5 +1,7 @@
 //! Recognises the calendar events of systemd.time(7). Time zones and dates are left to systemd.
 
+use std::time::Duration;
+
 const SHORTHANDS: [&str; 13] = [
     "minutely",
     "hourly",
@@ -31,6 +33,54 @@ pub(super) fn is_event(text: &str) -> bool {
     words.next_if(|word| word.contains(['-', '~']) && is_numeric(word, "-~"));
     words.next_if(|word| is_time(word));
     words.next().is_none()
+}
+
+/// Returns an upper bound of the time between two occurrences of an event, and at least an hour.
+pub fn longest_interval(event: &str) -> Duration {
+    let mut hours = 1;
+    for word in event.to_lowercase().split_whitespace() {
+        let of_word = match word {
+            "minutely" | "hourly" => 1,
+            "daily" => 24,
+            "weekly" => 7 * 24,
+            "monthly" => 31 * 24,
+            _ if SHORTHANDS.contains(&word) => 366 * 24,
+            _ if is_weekdays(word) => 7 * 24,
+            _ if is_time(word) => longest_gap_in_hours(word.split(':').next().unwrap_or_default()),
+            _ if is_numeric(word, "-~") => longest_gap_in_days(word) * 24,
+            _ => 1,
+        };
+        hours = hours.max(of_word);
+    }
+    Duration::from_hours(hours)
+}
+
+/// Takes the hours of a time, such as `2`, `1,13`, `8..17` or `0/6`.
+fn longest_gap_in_hours(field: &str) -> u64 {
+    let mut hours = Vec::new();
+    for item in field.split(',') {
+        let (range, step) = item.split_once('/').unwrap_or((item, ""));
+        let (first, last) = match range.split_once("..") {
+            Some(bounds) => bounds,
+            None if range == "*" || !step.is_empty() => (range, "23"),
+            None => (range, range),
+        };
+        let range = first.parse::<u64>().unwrap_or(0)..=last.parse().unwrap_or(23).min(23);
+        hours.extend(range.step_by(step.parse().unwrap_or(1).max(1)));
+    }
+
+    hours.sort_unstable();
+    hours.extend(hours.first().map(|first| first + 24));
+    hours.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(24)
+}
+
+fn longest_gap_in_days(date: &str) -> u64 {
+    match date.rsplit(['-', '~']).collect::<Vec<_>>()[..] {
+        ["*", "*", ..] => 0,
+        // A month may lack the day.
+        [_, "*", ..] => 62,
+        _ => 366,
+    }
 }
 
 fn is_time_zone(word: &str) -> bool {
@@ -72,6 +122,22 @@ mod tests {
             "8..17:00 UTC",
         ] {
             assert!(is_event(event), "{event}");
+        }
+    }
+
+    #[test]
+    fn the_interval_is_the_longest_gap() {
+        for (event, hours) in [
+            ("daily", 24),
+            ("02:30", 24),
+            ("*-*-* 0/6:00 UTC", 6),
+            ("8..17:00", 15),
+            ("1,13:00", 12),
+            ("*:0/15", 1),
+            ("Sat 03:00", 168),
+            ("*-*-01 04:00", 62 * 24),
+        ] {
+            assert_eq!(super::longest_interval(event).as_secs(), hours * 3600, "{event}");
         }
     }
 

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use cidr::Family;
 
 use super::Validator;
+use super::dangers::OFFSITE;
 use crate::Risk;
 use crate::model::Role;
 use crate::rules::version_numbers;
@@ -12,7 +13,7 @@ use crate::rules::version_numbers;
 /// A check of a valid document, with the part of cluster-up that would fail.
 type SetupCheck = (&'static str, fn(&Validator));
 
-pub(super) const SETUP_CHECKS: [SetupCheck; 8] = [
+pub(super) const SETUP_CHECKS: [SetupCheck; 9] = [
     ("packages", |validator| validator.check_containerd()),
     ("balancers", |validator| validator.check_balancer_ports()),
     ("init", |validator| validator.check_common_endpoint()),
@@ -21,6 +22,7 @@ pub(super) const SETUP_CHECKS: [SetupCheck; 8] = [
     ("join", |validator| validator.check_node_families(false)),
     ("groups", |validator| validator.check_group_exclusions()),
     ("updates", |validator| validator.check_update_schedule()),
+    ("offsite", |validator| validator.check_copies_of_backups()),
 ];
 
 impl Validator<'_> {
@@ -131,6 +133,20 @@ impl Validator<'_> {
                     term.hint,
                 );
             }
+        }
+    }
+
+    fn check_copies_of_backups(&self) {
+        let platform = self.platform;
+        let has_backups = platform.cluster.backup.schedule != "off";
+        let has_one_copy = platform.control_planes().count() == 1 && platform.offsite().is_none();
+        if has_backups && has_one_copy && !platform.accepts(OFFSITE) {
+            self.report_with_hint(
+                OFFSITE,
+                "missing: the only control plane has etcd and all its backups, so one dead disk loses the cluster",
+                "add `backup: {offsite: {url: /mnt/backups, recipients_file: /etc/bareplane/backup.pub}}` to cluster, \
+                 or `backup: {offsite: off}` to go without",
+            );
         }
     }
 

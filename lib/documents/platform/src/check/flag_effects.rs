@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use self::Harmful::{False, Lacking, Listing, Loopback, True};
+use self::Harmful::{Below, False, Lacking, Listing, Loopback, True};
 use super::Validator;
 use crate::{ApiServer, Flags};
 
@@ -13,6 +13,8 @@ enum Harmful {
     False,
     True,
     Loopback,
+    /// A positive number below this one.
+    Below(u64),
     /// A list with this item.
     Listing(&'static str),
     /// A list without any of these spellings of an item.
@@ -53,6 +55,10 @@ const CONTROLLER_MANAGER: &[Effect] = &[
     ),
     ("use-service-account-credentials", False, "the controllers lose their rights"),
 ];
+/// Between two compactions, the leases of a small cluster alone fill some megabytes.
+const ETCD: &[Effect] =
+    &[("quota-backend-bytes", Below(64 << 20), "etcd refuses all writes: the quota is in bytes")];
+
 const WITH_SEVERAL_CONTROL_PLANES: &[Effect] = &[("leader-elect", False, "all instances act at once")];
 const KUBELET: &[Effect] = &[
     ("rotate-certificates", False, "the node leaves the cluster when its certificate expires"),
@@ -84,6 +90,7 @@ impl Harmful {
             False => ["0", "f", "false"].contains(&&*value.to_lowercase()),
             True => ["1", "t", "true"].contains(&&*value.to_lowercase()),
             Loopback => value.parse::<IpAddr>().is_ok_and(|address| address.is_loopback()),
+            Below(limit) => value.parse().is_ok_and(|number| (1..limit).contains(&number)),
             Listing(item) => items.any(|listed| listed == item),
             Lacking(spellings) => !items.any(|listed| spellings.contains(&listed)),
         }
@@ -92,6 +99,7 @@ impl Harmful {
     fn remedy(self) -> String {
         match self {
             False | True | Loopback => "remove the flag".into(),
+            Below(limit) => format!("give at least {limit}"),
             Listing(item) => format!("remove {item} from the list"),
             Lacking(spellings) => format!("the list replaces kubeadm's: add {} to it", spellings[0]),
         }
@@ -111,6 +119,7 @@ impl Validator<'_> {
             );
             self.check_effects("scheduler", &cluster.scheduler.flags, WITH_SEVERAL_CONTROL_PLANES);
         }
+        self.check_effects("etcd", &cluster.etcd.flags, ETCD);
         self.check_effects("kubelet", &cluster.kubelet.flags, KUBELET);
         for (index, group) in cluster.node_groups.iter().enumerate() {
             self.check_effects(&format!("node_groups[{index}].kubelet"), &group.kubelet.flags, KUBELET);
@@ -164,7 +173,7 @@ mod tests {
     fn hints(settings: &str) -> Vec<String> {
         let document = example_with("cluster:\n", &format!("cluster:\n  {settings}\n"));
         crate::parse(&document).unwrap();
-        crate::warnings(&document).into_iter().filter_map(|problem| problem.hint).collect()
+        crate::dangers(&document, &[]).into_iter().filter_map(|problem| problem.hint).collect()
     }
 
     #[test]
@@ -187,6 +196,7 @@ mod tests {
                 "*,bootstrap-signer-controller,tokencleaner",
                 "add bootstrapsigner",
             ),
+            ("etcd", "quota-backend-bytes", "2048", "2147483648", "give at least"),
             ("scheduler", "leader-elect", "false", "true", "remove the flag"),
             ("kubelet", "authorization-mode", "AlwaysAllow", "Webhook", "remove AlwaysAllow"),
         ] {

@@ -78,7 +78,7 @@ impl Validator<'_> {
             );
         }
         if logging.audit && self.platform.cluster.audit.is_none() {
-            self.report_with_hint("logging.audit", "there is no audit log", "add `audit: {}` to cluster");
+            self.report_with_hint("logging.audit", "there is no audit log", "write `audit: {}` in cluster");
         }
         if logging.dashboards.is_some() && self.platform.endpoints.kibana.is_none() {
             self.report("logging.dashboards", "dashboards need endpoints.kibana");

@@ -46,9 +46,15 @@ fn decode_zabbix(field: &Field) -> Option<Zabbix> {
 
 pub(super) fn decode_logins(field: &Field) -> Option<Logins> {
     let mut keys = field.mapping()?;
-    let logins =
-        LOGIN_NAMES.iter().filter_map(|name| Some(((*name).to_owned(), keys.optional(name, decode_login)?)));
-    let logins = logins.collect();
+    let mut logins = Logins::new();
+    for name in LOGIN_NAMES {
+        let login = if name == "kafka" {
+            super::decode_protection(&mut keys, name, None, decode_login)
+        } else {
+            keys.optional(name, decode_login)
+        };
+        logins.extend(login.map(|login| (name.to_owned(), login)));
+    }
     keys.finish();
     Some(logins)
 }

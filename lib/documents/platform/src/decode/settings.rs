@@ -256,7 +256,7 @@ fn check_audit_url(field: &Field) -> Option<()> {
 pub(super) fn decode_oidc(field: &Field) -> Option<Oidc> {
     let algorithms = SIGNING_ALGORITHMS.map(|name| (name, name.to_owned()));
     let mut keys = field.mapping()?;
-    let oidc = Oidc {
+    let mut oidc = Oidc {
         issuer_url: keys.required("issuer_url", issuer_url).unwrap_or_default(),
         client_id: keys.required("client_id", nonempty_line).unwrap_or_default(),
         ca: keys.optional("ca", pem_certificates),
@@ -269,6 +269,11 @@ pub(super) fn decode_oidc(field: &Field) -> Option<Oidc> {
             .optional_or("signing_algorithms", Vec::new(), |f| f.list(|f| f.one_of(&algorithms))),
     };
     keys.finish();
+
+    // Without a prefix, a group named system:masters at the provider would administer the cluster.
+    if oidc.groups_claim.is_some() {
+        oidc.groups_prefix.get_or_insert_with(defaults::groups_prefix);
+    }
     Some(oidc)
 }
 
@@ -329,7 +334,7 @@ pub(super) fn decode_backup(field: &Field) -> Option<Backup> {
         dir: keys.optional_or("dir", defaults::backup_dir(), rules::path),
         keep: keys.optional_or("keep", defaults::backup_keep(), |f| f.integer(1..=10000)),
         schedule: keys.optional_or("schedule", defaults::backup_schedule(), calendar_event),
-        offsite: keys.optional("offsite", decode_offsite),
+        offsite: super::decode_protection(&mut keys, "offsite", None, decode_offsite),
     };
     keys.finish();
     if backup.offsite.is_some() && backup.schedule == "off" {
@@ -370,7 +375,7 @@ pub(super) fn decode_certificate_renewal(field: &Field) -> Option<CertificateRen
     };
     keys.finish();
     if renewal.schedule == "off" {
-        field.report("to switch the renewal off, remove certificate_renewal");
+        field.report("to switch the renewal off, write `certificate_renewal: off`");
     }
     Some(renewal)
 }

@@ -7,7 +7,7 @@ use records::{Severity, Status};
 use super::baseline::Baseline;
 use super::defaults::{is_default, is_incidental};
 use super::desired::API_CERTIFICATE;
-use super::observed::ObservedSettings;
+use super::observed::{ObservedSettings, overriding_file};
 use super::settings::{is_equivalent, san_setting};
 use super::{DesiredSettings, InspectionScope, Settings, Source, SourceSettings};
 use crate::encryption::{ENCRYPTION_CONFIG, target_label};
@@ -133,7 +133,15 @@ impl NodeChecker<'_> {
             if observed_settings.sections.contains_key(&source) {
                 differences_by_source.insert(source, differences.clone());
             }
-            differences.into_iter().for_each(|difference| self.report_difference(source, difference));
+            for difference in differences {
+                let cause = overriding_file(node, source, &difference.name)?;
+                self.report_difference(source, difference);
+                if let Some((path, finding)) = cause.zip(self.findings.last_mut()) {
+                    finding
+                        .file(path)
+                        .fix("remove its flag from KUBELET_EXTRA_ARGS in that file, and restart the kubelet");
+                }
+            }
         }
         if let Some(actual) = observed_settings.sections.get(&Source::Certificates) {
             self.compare_host_names(desired, actual);

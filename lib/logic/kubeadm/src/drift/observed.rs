@@ -186,11 +186,37 @@ fn read_certificates(node: &NodeRoot, directory: &str) -> Result<Option<Settings
     Ok(Some(settings).filter(|settings| !settings.is_empty()))
 }
 
+const KUBELET_OVERRIDE_FILES: [&str; 2] = ["/etc/default/kubelet", "/etc/sysconfig/kubelet"];
+
+/// Returns the administrator's file that overrides a setting of the kubelet, if one does.
+pub(super) fn overriding_file(
+    node: &NodeRoot,
+    source: Source,
+    setting: &str,
+) -> Result<Option<&'static str>> {
+    let flag = match source {
+        Source::KubeletFlags => Some(setting),
+        Source::KubeletConfig => {
+            KUBELET_FLAG_OVERRIDES.into_iter().find(|(_, field)| *field == setting).map(|(flag, _)| flag)
+        }
+        _ => None,
+    };
+    let Some(flag) = flag else { return Ok(None) };
+
+    for path in KUBELET_OVERRIDE_FILES.into_iter().rev() {
+        let text = node.read_text(path)?.unwrap_or_default();
+        if settings::environment_flags(&text, "KUBELET_EXTRA_ARGS").contains_key(flag) {
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
+}
+
 /// Reads the kubelet's flags and configuration. The administrator's `KUBELET_EXTRA_ARGS` are included where
 /// they override a setting of the documents.
 fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Source, Settings)>> {
     let mut overrides = Settings::new();
-    for path in ["/etc/default/kubelet", "/etc/sysconfig/kubelet"] {
+    for path in KUBELET_OVERRIDE_FILES {
         overrides.extend(settings::environment_flags(
             &node.read_text(path)?.unwrap_or_default(),
             "KUBELET_EXTRA_ARGS",

@@ -43,6 +43,15 @@ impl HostFirewall {
         let dhcp =
             |port| Rule::new("DHCP client", PortRange { is_udp: true, ..PortRange::tcp(port) }, Vec::new());
         rules.extend([68, 546].map(dhcp));
+        let cluster = &platform.cluster;
+        if requirements.is_node() && cluster.cni.is_none() && cluster.other_cni.is_none() {
+            // The user installs a pod network, whose ports and protocols are unknown.
+            let nodes = || host_cidrs(platform.hosts.iter());
+            let ports = |is_udp| PortRange { first: 1, last: u16::MAX, is_udp };
+            rules.extend([false, true].map(|is_udp| Rule::new("pod network", ports(is_udp), nodes())));
+            let protocol = Protocol::Other(4, "ipencap");
+            rules.push(Rule { name: "pod network", protocol, ports: None, source_cidrs: nodes() });
+        }
         let mut firewall = Self { rules, ..Self::default() };
         let listeners = || platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
         if requirements.is_node() {

@@ -119,12 +119,20 @@ impl Request {
         Ok(())
     }
 
-    fn bind(&self, run: &mut Run, issuer: &Hosts, verb: Verb) -> Outcome {
+    fn binding(&self, run: &Run, verb: Verb) -> Remote {
         let [role, namespace] =
             [&self.terms.role, &self.terms.namespace].map(|name| name.as_deref().unwrap_or_default());
-        run.step(
-            issuer,
-            &Remote::standalone_step("bind").arg(verb).args([&run.cluster(), &self.user, role, namespace]),
+        Remote::standalone_step("bind").arg(verb).args([&run.cluster(), &self.user, role, namespace])
+    }
+
+    /// A role in one namespace is of no use in the namespace `default`.
+    fn with_namespace(&self, kubeconfig: String) -> String {
+        let Some(namespace) = &self.terms.namespace else { return kubeconfig };
+        let context = "- context:\n";
+        kubeconfig.replacen(
+            context,
+            &format!("{context}    namespace: {}\n", quoting::yaml_string(namespace)),
+            1,
         )
     }
 }
@@ -143,23 +151,34 @@ impl Part<Request> for Issue {
         run.selected().control_planes()
     }
 
-    fn preflight(&self, run: &mut Run, _: &mut Request, _: &Hosts) -> Outcome<Hosts> {
-        find_issuer(run)
+    fn preflight(&self, run: &mut Run, args: &mut Request, _: &Hosts) -> Outcome<Hosts> {
+        let issuer = find_issuer(run)?;
+        // The file would do more than its role says.
+        if args.terms.role.is_some() {
+            let name = format!("roles.{}", args.user);
+            if !run.platform().accepts(&name) {
+                for finding in run.query(&issuer, &args.binding(run, Verb::Plan))?.findings()? {
+                    run.add_danger(&name, finding);
+                }
+            }
+        }
+        Ok(issuer)
     }
 
     fn plan(&self, run: &mut Run, args: &mut Request, _: &Hosts, issuer: Hosts) -> Outcome {
-        args.bind(run, &issuer, Verb::Plan)?;
+        run.step(&issuer, &args.binding(run, Verb::Plan))?;
         run.save_file(None, &args.user, &args.out, None)
     }
 
     fn apply(&self, run: &mut Run, args: &mut Request, _: &Hosts, issuer: Hosts) -> Outcome {
-        args.bind(run, &issuer, Verb::Apply)?;
+        run.step(&issuer, &args.binding(run, Verb::Apply))?;
         let command = Remote::standalone_step("issue")
             .arg(format!("{}m", args.terms.minutes))
             .args(args.subjects().cloned());
         let result = run.result_of(&issuer, &command)?;
         let status = if result.is_negative() { 1 } else { 3 };
         let kubeconfig = result.into_output().or_else(|message| run.refuse(status, message))?;
-        run.save_file(None, &args.user, &args.out, Some((args.header(run) + &kubeconfig).as_bytes()))
+        let content = args.header(run) + &args.with_namespace(kubeconfig);
+        run.save_file(None, &args.user, &args.out, Some(content.as_bytes()))
     }
 }

@@ -7,14 +7,14 @@ use serde::Deserialize;
 use crate::hosts::{Host, Hosts};
 use crate::options::{flag, usage_error};
 use crate::part::{ListedPart, Part, Parts};
-use crate::remote::{ADMIN_CONF, Arg, Negative, Remote};
+use crate::remote::{ADMIN_CONF, Arg, NO_TIME_LIMIT, Negative, Remote};
 use crate::reply::Outline;
 use crate::run::{Outcome, Run, Stop, Verb};
 
 const DESTRUCTION: &Parts<()> = &[
-    &Wipe { name: "workers", hosts: Hosts::workers, step: "reset" },
-    &Wipe { name: "control planes", hosts: Hosts::control_planes, step: "reset" },
-    &Wipe { name: "balancers", hosts: Hosts::balancers, step: "stop-balancer" },
+    &Wipe { name: "workers", hosts: Hosts::workers, step: reset_step },
+    &Wipe { name: "control planes", hosts: Hosts::control_planes, step: reset_step },
+    &Wipe { name: "balancers", hosts: Hosts::balancers, step: |_, verb| stop_step(verb) },
 ];
 const ETCD_LOGIN: [&str; 3] = [
     "--ca=/etc/kubernetes/pki/etcd/ca.crt",
@@ -44,6 +44,7 @@ pub(super) fn run(run: &mut Run, Args { destroy, force }: Args) -> Outcome {
             run.require_machines(&run.hosts())?;
             run.lock()?;
             identify(run, &run.hosts())?;
+            run.note_start(vec!["destroy the cluster".to_owned()])?;
             run.run_parts(&mut (), DESTRUCTION)
         }
         (Some(name), None) => {
@@ -58,24 +59,55 @@ fn remove_nodes(run: &mut Run, expression: &str, force: bool) -> Outcome {
     let leaving = run.selected().nodes();
     let staying = run.hosts().control_planes().without(&leaving);
     let hint = format!("to delete the cluster, use --destroy {}", run.cluster());
-    if leaving.is_empty() {
-        return run.refuse(2, format!("--select {expression} matches no control plane or worker"));
+    if leaving.is_empty() && run.selected().balancers().is_empty() {
+        return run.refuse(2, format!("--select {expression} matches no control plane, worker or balancer"));
     }
     if staying.is_empty() {
         return run.refuse(2, format!("no control plane would remain; {hint}"));
     }
     run.require_machines(&run.hosts().filter(Host::takes_part))?;
     run.lock()?;
-    let first_member = identify(run, &run.hosts().named(leaving.names().chain(staying.names())))?;
+    let first_member = identify(run, &run.hosts().named(run.selected().names().chain(staying.names())))?;
     let operator = staying.named(first_member.as_deref());
     if operator.is_empty() {
         return run.refuse(1, format!("no other control plane has joined; {hint}"));
     }
+
+    let balancers = leaving_balancers(run);
+    run.finish_preflight()?;
+    run.note_start(run.selected().names().map(|name| format!("reset {name}")).collect())?;
+
     // Workers go first: their pods need a working control plane to move.
     let (workers, planes) = (leaving.workers(), leaving.control_planes());
     let parts: Vec<_> = workers.names().chain(planes.names()).map(Leave).collect();
     let parts: Vec<_> = parts.iter().map(|part| part as &dyn ListedPart<_>).collect();
-    run.run_parts(&mut Removal { operator, force }, &parts)
+    run.run_parts(&mut Removal { operator, force }, &parts)?;
+    run.step(&balancers, &stop_step(if run.is_plan() { Verb::Plan } else { Verb::Apply }))
+}
+
+/// Returns the selected balancers, unless none would remain.
+fn leaving_balancers(run: &mut Run) -> Hosts {
+    let leaving = run.selected().balancers();
+    if leaving.len() < run.inventory.balancers().len() {
+        return leaving;
+    }
+    for name in leaving.names() {
+        let why = "no other balancer would remain, so this one keeps the virtual address";
+        run.add_danger(
+            &format!("hosts.{name}"),
+            run.finding(name, "last-balancer", why, "first add another balancer"),
+        );
+    }
+    Hosts::default()
+}
+
+fn reset_step(run: &Run, verb: Verb) -> Remote {
+    let backups = format!("--backups={}", run.platform().cluster.backup.dir);
+    Remote::standalone_step("reset").arg(verb).arg(Arg::literal(&backups))
+}
+
+fn stop_step(verb: Verb) -> Remote {
+    Remote::standalone_step("stop-balancer").arg(verb)
 }
 
 /// Refuses hosts with another cluster's name or CA. Returns the control plane whose CA counts; one that stays if possible.
@@ -111,7 +143,7 @@ fn identify(run: &mut Run, hosts: &Hosts) -> Outcome<Option<String>> {
 struct Wipe {
     name: &'static str,
     hosts: fn(&Hosts) -> Hosts,
-    step: &'static str,
+    step: fn(&Run, Verb) -> Remote,
 }
 
 impl Part<()> for Wipe {
@@ -130,11 +162,11 @@ impl Part<()> for Wipe {
     }
 
     fn plan(&self, run: &mut Run, (): &mut (), hosts: &Hosts, (): ()) -> Outcome {
-        run.step(hosts, &Remote::standalone_step(self.step).arg(Verb::Plan))
+        run.step(hosts, &(self.step)(run, Verb::Plan))
     }
 
     fn apply(&self, run: &mut Run, (): &mut (), hosts: &Hosts, (): ()) -> Outcome {
-        run.step(hosts, &Remote::standalone_step(self.step).arg(Verb::Apply))
+        run.step(hosts, &(self.step)(run, Verb::Apply))
     }
 }
 
@@ -145,13 +177,34 @@ struct Removal {
 }
 
 impl Removal {
+    /// Whether the node's pods would be deleted by force, although they may still run.
+    fn is_silent(&self, run: &mut Run, node: &str) -> Outcome<bool> {
+        if !self.force {
+            return Ok(false);
+        }
+        let field = Arg::literal(r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}"#);
+        let get = Remote::kubectl(&["get", "node", node, "-o"]).arg(field);
+        Ok(run.try_output(&self.operator, &get)?.is_some_and(|status| status.trim() == "Unknown"))
+    }
+
+    /// The backups of a control plane go with it, so one that stays takes a new one.
+    fn back_up(&self, run: &mut Run) -> Outcome {
+        let dir = Arg::literal(&run.platform().cluster.backup.dir);
+        let backup =
+            Remote::command("etcd-check", "backup").arg("--dir").arg(dir).args(["--label", "before-reset"]);
+        run.step(&self.operator, &backup.timeout("45m"))
+    }
     /// Runs node-replace, and returns its records without the next steps, which are this flow's own.
-    fn node_replace(&self, run: &mut Run, verb: Verb, node: &str) -> Outcome<Vec<String>> {
+    fn node_replace(&self, run: &mut Run, verb: Verb, node: &str, is_silent: bool) -> Outcome<Vec<String>> {
         let command = Remote::command("node-replace", verb)
             .args(["--node", node, "--start-over", "--kubeconfig", ADMIN_CONF])
             .args(flag("force", self.force))
+            // The flow itself stops the pods of a silent node, so its power does not matter.
+            .args(is_silent.then_some("--if-on=warn"))
+            .hiding_messages(|message| message.contains("its BMC is not asked"))
             .args(ETCD_LOGIN)
-            .arg(Arg::document());
+            .arg(Arg::document())
+            .timeout(NO_TIME_LIMIT);
         let reply = run.try_on(
             &self.operator,
             &command,
@@ -188,14 +241,20 @@ impl Part<Removal> for Leave<'_> {
     }
 
     fn plan(&self, run: &mut Run, removal: &mut Removal, host: &Hosts, (): ()) -> Outcome {
-        let records = removal.node_replace(run, Verb::Plan, self.0)?;
+        let is_silent = removal.is_silent(run, self.0)?;
+        let records = removal.node_replace(run, Verb::Plan, self.0, is_silent)?;
         run.findings.is_unresolved |= !records.is_empty();
         run.report.lines(records);
         reset(run, host, Verb::Plan)
     }
 
     fn apply(&self, run: &mut Run, removal: &mut Removal, host: &Hosts, (): ()) -> Outcome {
-        removal.node_replace(run, Verb::Plan, self.0)?;
+        let is_silent = removal.is_silent(run, self.0)?;
+        let is_member = !removal.node_replace(run, Verb::Plan, self.0, is_silent)?.is_empty();
+        if is_member && !host.control_planes().is_empty() {
+            removal.back_up(run)?;
+        }
+
         // An API server fails as soon as its etcd member is removed, before a health check can notice.
         let balancers =
             if host.control_planes().is_empty() { Hosts::default() } else { run.hosts().balancers() };
@@ -209,7 +268,10 @@ impl Part<Removal> for Leave<'_> {
         };
         run.on_exit = Some((balancers.clone(), set_state("ready")));
         run.query(&balancers, &set_state("drain"))?;
-        let records = removal.node_replace(run, Verb::Apply, self.0)?;
+        if is_silent {
+            reset(run, host, Verb::Apply)?;
+        }
+        let records = removal.node_replace(run, Verb::Apply, self.0, is_silent)?;
         run.report.lines(records);
         reset(run, host, Verb::Apply)?;
         let reply = run.try_on(&balancers, &set_state("ready"), Negative::Finding)?;
@@ -221,5 +283,5 @@ impl Part<Removal> for Leave<'_> {
 fn reset(run: &mut Run, host: &Hosts, verb: Verb) -> Outcome {
     // haproxy on the same host verifies the API servers with the CA certificate.
     let keep = (!host.balancers().is_empty()).then_some("keep-ca");
-    run.step(host, &Remote::standalone_step("reset").arg(verb).args(keep))
+    run.step(host, &reset_step(run, verb).arg("--delete-backups").args(keep))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cli::Context;
 use cluster_records::StoredBackup;
+use platform::SafeDefault;
 use serde::Deserialize;
 
 use super::backup::Verification;
@@ -16,7 +17,7 @@ use crate::part::{Parts, Phase};
 use crate::remote::{Arg, HostFile, Remote};
 use crate::reply::{Outline, Reply};
 use crate::roll::Roll;
-use crate::run::{Outcome, Run, Stop};
+use crate::run::{Outcome, Run, Stop, Verb};
 
 /// One preflight and plan, [`Restore::check`], covers all phases.
 const PARTS: &Parts<Restore> = &[
@@ -89,10 +90,22 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     run.announce_preflight("check", PARTS);
     run.log_in_and_lock()?;
     run.report_missing()?;
+    let backup = describe_backup(run, &args.from)?;
     let mut restore = Restore::check(run, args)?;
     let is_due = !run.is_plan() && !restore.plan.changes()?.is_empty();
+    let seed = run.selected().control_planes();
+    let seed = seed.named(seed.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
     if is_due {
+        run.note_start(vec![format!("restore {backup}")])?;
+        run.step(&seed, &Remote::standalone_step("save-access").arg(Verb::Apply))?;
         run.run_parts(&mut restore, PARTS)?;
+    }
+    // On a new machine, cluster-up does this once the API runs.
+    if is_due || (run.has_remains_of("access") && !run.is_plan()) {
+        run.step(
+            &seed.joined(),
+            &Remote::standalone_step("review-access").arg(Verb::Apply).tolerating_findings(),
+        )?;
     }
     let mut remaining = restore.plan.without("ssh-result");
     remaining.retain(|line| match Outline::parse(line).record.as_str() {
@@ -103,6 +116,32 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     run.findings.is_unresolved |= !remaining.is_empty();
     run.report.lines(remaining);
     Ok(())
+}
+
+/// Says how old the backup is, and returns its name for the history.
+fn describe_backup(run: &mut Run, path: &str) -> Outcome<String> {
+    let context = format!("reading {path}");
+    let file = File::open(path).context(&context)?;
+    if !backup_archive::is_archive(&file) {
+        run.report.message("the snapshot does not tell its age; all changes since it was taken are lost");
+        return Ok("a snapshot".to_owned());
+    }
+
+    let metadata = backup_archive::read_metadata(&file).context(&context)?;
+    let age = values::time::parse_system_time(&metadata.created_at).and_then(|time| time.elapsed().ok());
+    let age = match age.unwrap_or_default().as_secs() / 60 {
+        minutes @ ..120 => format!("{minutes} min"),
+        minutes @ ..2880 => format!("{} h", minutes / 60),
+        minutes => format!("{} days", minutes / 1440),
+    };
+    let name = format!("the backup of {} from {}", metadata.host, metadata.created_at);
+    run.report.message(format!("{name} is {age} old; all changes since then are lost"));
+
+    // A new control plane must be able to read the backup's plain Secrets.
+    if metadata.encryption_config.is_none() {
+        run.hold_defaults(vec![SafeDefault::Encryption])?;
+    }
+    Ok(name)
 }
 
 /// Restores the backup into a scratch etcd on one control plane. That changes nothing, so it needs no lock.

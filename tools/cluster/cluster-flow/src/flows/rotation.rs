@@ -58,12 +58,17 @@ pub(super) fn run(run: &mut Run) -> Outcome {
         return Ok(());
     }
     run.is_applying = true;
+    run.note_start(vec!["rotate the CAs".to_owned()])?;
     let mut keys = distribute_keys(run, &nodes)?;
     run.run_parts(&mut keys, PARTS)?;
     let steps = [
         (
             "cluster-up --part verify --kubeconfig-out FILE PLATFORM",
             "all earlier kubeconfigs are refused; cluster-kubeconfig issues those of people",
+        ),
+        (
+            "cluster-up PLATFORM",
+            "after a leak, first raise cluster.encryption.key_generation, and replace the Secrets that the backup has",
         ),
         (
             "cluster-backup --out DIR PLATFORM",
@@ -124,7 +129,9 @@ fn distribute_keys(run: &mut Run, nodes: &Hosts) -> Outcome<RotationKeys> {
     let mut keys: RotationKeys = serde_json::from_str(&json)
         .map_err(|_| Error::unavailable("reading the new keys", "they are damaged"))?;
     run.copy(&planes, &[run.work.write("rotation.json", json)?], KEYS_FILE)?;
-    (keys.private_ca_key, keys.private_token_key) = Default::default();
+    keys.private_ca_key.clear();
+    keys.private_token_key.clear();
+    keys.other_authorities.clear();
     let public = serde_json::to_vec(&keys).invalid("writing the new keys")?;
     run.copy(&nodes.workers(), &[run.work.write("rotation.json", public)?], KEYS_FILE)?;
     Ok(keys)

@@ -20,6 +20,16 @@ machine() {
     "${HOSTNAME//[^[:alnum:]._-]/}" "${addresses#,}" "$instance" "${cluster//[^[:alnum:]._-]/}"
 }
 
+# flags: prints the flags of the control plane by which its safe defaults show, each after the name of its pod.
+flags() {
+  local pod names='audit-policy-file|encryption-provider-config|admission-control-config-file|kubelet-certificate-authority'
+  names+='|oidc-groups-(claim|prefix)|service-account-extend-token-expiration|profiling'
+  for pod in apiserver controller-manager scheduler; do
+    grep -ohsE -- "--($names)=[[:alnum:]/._:-]*" /etc/kubernetes/manifests/{"kube-$pod.yaml",".kube-$pod.yaml.stopped"} |
+      sed "s/^/ $pod/" | tr -d '\n' || true
+  done
+}
+
 # state plan [VIP…]: prints whether this host has joined, the CA that it trusts, the optional parts that were applied to
 # it, the virtual addresses that it holds, the endpoint at which it reaches the API, and its machine.
 state() {
@@ -31,6 +41,9 @@ state() {
   [ ! -e /etc/bareplane/agents/backup.json ] || sections+=" offsite"
   [ ! -e /etc/bareplane/firewall.nft ] || sections+=" firewall"
   [ ! -e $STATE/node-groups ] || sections+=" groups"
+  [ ! -e $STATE/restore/state.json ] || sections+=" restore"
+  [ ! -e $STATE/access-before-restore ] || sections+=" access"
+  [ ! -e /etc/kubernetes/pki/encryption.yaml ] || sections+=" keys"
   [ ! -e $STATE/renew/rotation.json ] || sections+=" rotation"
   for name in "$STATE"/addons/*; do
     case ${name##*/} in image-updates) sections+=" updates" ;; bareplane-logs) sections+=" logging" ;; *) sections+=" addons" ;; esac
@@ -38,12 +51,23 @@ state() {
   for vip in "${@:2}"; do [ -z "$(ip -o address show to "$vip" 2>/dev/null)" ] || vips+=,\"$vip\"; done
   # The kubelet of a control plane may use its own API server.
   endpoint=$(sed -n '/^ *server: https:/{s|.*//||p;q}' /etc/kubernetes/{admin,kubelet}.conf 2>/dev/null || true)
-  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s],"endpoint":"%s","machine":%s}\n' \
-    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}" "${endpoint//[^][:alnum:].:[-]/}" "$(machine)"
+  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s],"endpoint":"%s","flags":"%s","machine":%s}\n' \
+    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}" "${endpoint//[^][:alnum:].:[-]/}" "$(flags)" "$(machine)"
 }
 
 # show FILE: prints the file, if it exists.
 show() { [ ! -e "$1" ] || cat "$1"; }
+
+# note LINE: adds a line to this host's history.
+note() { mkdir -p $STATE && printf '%s\n' "$1" >>$STATE/history.ndjson; }
+
+# leftovers: prints what this host still has of the platform, a line for each.
+leftovers() {
+  local secrets=(/etc/bareplane/agents/*)
+  [ ! -e /etc/kubernetes/kubelet.conf ] || echo "leftover: the credentials of a node"
+  [ ${#secrets[@]} = 0 ] || echo "leftover: the agents' files"
+  if systemctl -q is-active keepalived || systemctl -q is-enabled keepalived; then echo "leftover: keepalived"; fi 2>/dev/null
+}
 
 # is_in_use ID: whether a process names the run's directory. A step continues when its run is interrupted.
 # shellcheck disable=SC2062 # the pattern comes from standard input

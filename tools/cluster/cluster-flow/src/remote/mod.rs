@@ -133,6 +133,13 @@ impl Run {
         self.ssh_fan_with(&["--control-path", &self.control_path(), "--keep", "2m"], hosts, verb, args)
     }
 
+    /// Runs a function of `host.sh` on a host that is not in the document, and returns its output, or why it failed.
+    pub(crate) fn ask_outsider(&mut self, host: &Hosts, function: &str) -> Outcome<Result<String, String>> {
+        let (verb, args) = self.fan_args(host, &Remote::host_script(function).timeout("1m"))?;
+        let reply = self.ssh_fan(host, verb, &args)?.wait()?;
+        Ok(reply.results()?.pop().map_or(Err(reply.messages), HostResult::into_output))
+    }
+
     /// Logs in over new connections, and returns the results.
     pub(crate) fn try_new_logins(&mut self, hosts: &Hosts) -> Outcome<Vec<HostResult>> {
         let command = Remote::system("true").timeout("1m").fan_options(&["--retry", "1"]);

@@ -306,7 +306,7 @@ fn the_hosts_document_lacks_only_the_addons() {
     let lab = Lab::bare();
     let addons = "endpoints: {kafka: ['192.0.2.100:9094']}\naddons: [{name: traefik, values: {token: hunter2}}, {name: kafka, values: {replicas: 2}}]";
     std::fs::write(lab.path("site.yaml"), format!("{DOCUMENT}{addons}")).unwrap();
-    let mut document = Document::read(lab.path("site.yaml").as_ref()).unwrap();
+    let mut document = Document::read(lab.path("site.yaml").as_ref(), &[]).unwrap();
     document.platform.addons.clear();
     assert!(!document.host_text.contains("hunter2"));
     assert_eq!(platform::parse(&document.host_text).unwrap(), document.platform);
@@ -320,7 +320,7 @@ fn with_fast_failover_the_hosts_know_of_traefik_but_not_its_values() {
             .unwrap();
     platform.cluster.failover = platform::Failover::Fast;
     std::fs::write(lab.path("site.yaml"), serde_json::to_string(&platform).unwrap()).unwrap();
-    let text = Document::read(lab.path("site.yaml").as_ref()).unwrap().host_text;
+    let text = Document::read(lab.path("site.yaml").as_ref(), &[]).unwrap().host_text;
     assert!(!text.contains("hunter2"));
     assert!(platform::parse(&text).unwrap().built_in_addon("traefik").is_some());
 }

@@ -15,6 +15,7 @@ const NODE_ADDRESS_RULE: Rule = rule(
     Severity::High,
     "other nodes reach it at its InternalIP; a kubelet without node-ip may choose another",
 )
+.failure("the node reports another address than the document's; its kubelet may lack node-ip")
 .fix("set node-ip for its kubelet (/var/lib/kubelet/kubeadm-flags.env), restart it")
 .reference("https://github.com/kubernetes/kubernetes/issues/33618");
 const VIP_INTERNAL_IP_RULE: Rule = rule(
@@ -22,13 +23,16 @@ const VIP_INTERNAL_IP_RULE: Rule = rule(
     Severity::Critical,
     "a node that reports the virtual address as its own breaks when the address moves",
 )
+.failure("the node reports the virtual address as its own, and will break when that moves")
 .fix("set node-ip for its kubelet to the host's own address, restart it")
 .reference("https://github.com/projectcalico/calico/issues/5094");
 const POD_CIDR_RULE: Rule =
     rule("pod-cidr", Severity::High, "pod addresses outside the platform's pod network are not routed")
+        .failure("the node's pods get addresses outside the document's pod network")
         .fix("cluster-cidr of kube-controller-manager; a node keeps its network until it is deleted");
 const POD_CIDR_OVERLAP_RULE: Rule =
     rule("pod-cidr-overlap", Severity::Critical, "two pods with the same address are both unreachable")
+        .failure("two nodes give their pods the same addresses")
         .fix("delete one of the nodes, let it join again");
 
 pub(super) fn check(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {

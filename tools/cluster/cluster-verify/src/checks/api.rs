@@ -11,6 +11,7 @@ const API_READY_RULE: Rule = rule(
     Severity::High,
     "a balancer only sends clients to API servers that are ready",
 )
+.failure("the API server is not ready")
 .fix("see /var/log/containers/kube-apiserver-*.log on that host");
 
 pub(super) fn check(servers: &[ApiServer]) -> Vec<Finding> {

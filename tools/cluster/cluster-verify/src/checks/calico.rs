@@ -11,27 +11,34 @@ use crate::snapshot::Snapshot;
 
 const CALICO_READY_RULE: Rule =
     rule(alarms::CALICO_READY.check, Severity::High, "without Calico, pods cannot reach pods on other nodes")
+        .failure("Calico is not ready on every node")
         .fix("kubectl get pods -A -l k8s-app=calico-node -o wide");
 const POOL_CIDR_RULE: Rule = rule(
     "calico-pool",
     Severity::High,
     "Calico assigns pod addresses from its pools; CALICO_IPV4POOL_CIDR only counts at the first start",
 )
+.failure("Calico's pools differ from the document's pod network")
 .fix("add a new IPPool, disable the old one, recreate the pods")
 .reference("https://docs.tigera.io/calico/latest/networking/ipam/migrate-pools");
 const BLOCK_SIZE_RULE: Rule =
     rule("calico-block-size", Severity::Medium, "a pool keeps the block size that it was created with")
+        .failure("a pool has another block size than the document")
         .fix("restore cluster.cni.block_size, or migrate to a new IPPool");
 const ENCAP_RULE: Rule =
     rule("calico-encap", Severity::High, "a pool keeps its encapsulation when the manifest changes")
+        .failure("a pool has another encapsulation than the document")
         .fix("restore cluster.cni.encap, or patch ipipMode and vxlanMode of the IPPool");
 const VERSION_RULE: Rule = rule("calico-version", Severity::Medium, "the platform sets Calico's version")
+    .failure("Calico has another version than the document")
     .fix("apply the manifest of that version, or correct cluster.cni.calico");
 const AUTODETECT_RULE: Rule =
     rule("calico-autodetect", Severity::High, "the platform sets how Calico finds a node's address")
+        .failure("Calico finds a node's address in another way than the document says")
         .fix("apply the manifest that `calico-cidr set` prints");
 const WIREGUARD_RULE: Rule =
     rule("calico-wireguard", Severity::High, "only nodes with a WireGuard key encrypt their traffic")
+        .failure("the nodes' use of WireGuard differs from the document")
         .fix("set wireguardEnabled in the FelixConfiguration default, or correct cluster.cni.wireguard");
 
 pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {

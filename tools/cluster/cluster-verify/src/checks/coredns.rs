@@ -12,15 +12,18 @@ use crate::snapshot::Snapshot;
 const DNS_SERVICE_TARGET: &str = "kube-system/kube-dns";
 const COREDNS_READY_RULE: Rule =
     rule(alarms::COREDNS_READY.check, Severity::High, "with one CoreDNS names fail whenever it moves")
+        .failure("fewer than two DNS pods are ready")
         .fix("kubectl -n kube-system describe deployment coredns");
 const DNS_SERVICE_RULE: Rule = rule(
     "dns-service",
     Severity::High,
     "kubelets point every pod's DNS at this address, in the platform's service network",
 )
+.failure("the DNS Service lacks the address that the kubelets give to pods")
 .fix("service-cluster-ip-range of the API servers, clusterDNS of the kubelets");
 const DNS_ENDPOINTS_RULE: Rule =
     rule("dns-endpoints", Severity::Critical, "without an endpoint, no pod can resolve names")
+        .failure("the DNS Service has no endpoint, so no pod can resolve names")
         .fix("kubectl -n kube-system get pods -l k8s-app=kube-dns -o wide");
 
 pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {

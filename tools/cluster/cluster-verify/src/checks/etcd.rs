@@ -8,9 +8,11 @@ use crate::snapshot::ApiServer;
 
 const ETCD_REACHED_RULE: Rule =
     rule("etcd-reached", Severity::Critical, "an API server cannot answer without etcd")
+        .failure("the API server does not reach etcd")
         .fix("etcd-check check on the etcd hosts");
 const QUORUM_RULE: Rule =
     rule("etcd-quorum", Severity::Critical, "without a majority, nothing can be written")
+        .failure("etcd has no majority, so nothing can be written")
         .fix("etcd-check check tells which members are down, and why");
 const FORWARDED_FINDING_RULE: Rule =
     rule("etcd-found", Severity::High, "etcd-check reported a finding").fix("etcd-check check tells more");

@@ -9,31 +9,40 @@ use super::pairing::Pairing;
 use super::{comma_list, is_node_host, node_hosts, rule};
 
 pub(super) const NODE_LIST_RULE: Rule =
-    rule("nodes", Severity::Critical, "nodes cannot be judged without the list of nodes");
+    rule("nodes", Severity::Critical, "nodes cannot be judged without the list of nodes")
+        .failure("the API does not list the nodes");
 const MISSING_NODE_RULE: Rule =
     rule("node-missing", Severity::High, "a host that never joined runs no workload")
-        .fix("kubeadm-join on that host, or take it out of the platform");
+        .failure("the cluster has no node for this host: it has not joined, or its Node was deleted")
+        .fix("run cluster-up, or take it out of the document");
 const EXTRA_NODE_RULE: Rule = rule(
     "node-extra",
     Severity::Medium,
     "a node missing in the platform is not monitored, upgraded or planned for",
 )
+.failure("the node is not in the document, so it is not monitored or upgraded")
 .fix("add the host to the platform, or: node-replace, kubectl delete node");
 const NODE_READY_RULE: Rule = rule(alarms::NODE_READY.check, Severity::High, "pods run on ready nodes alone")
+    .failure("the node is not ready")
     .fix("journalctl -u kubelet -u containerd on that host");
 const PRESSURE_RULE: Rule =
-    rule("node-pressure", Severity::Medium, "under pressure, a node evicts pods and accepts no new ones");
-const CORDONED_RULE: Rule =
-    rule("node-cordoned", Severity::Low, "a cordoned node accepts no new pods").fix("kubectl uncordon NODE");
-const ROLE_RULE: Rule =
-    rule("node-role", Severity::Medium, "workloads for control planes select them by this label").fix(
-        "kubectl label node NODE node-role.kubernetes.io/control-plane=, or …control-plane- to take it away",
-    );
+    rule("node-pressure", Severity::Medium, "under pressure, a node evicts pods and accepts no new ones")
+        .failure("the node is under pressure: it evicts pods, and accepts no new ones");
+const CORDONED_RULE: Rule = rule("node-cordoned", Severity::Low, "a cordoned node accepts no new pods")
+    .failure("the node is cordoned, and accepts no new pods")
+    .fix("kubectl uncordon NODE");
+const ROLE_RULE: Rule = rule(
+    "node-role",
+    Severity::Medium,
+    "workloads for control planes select them by this label",
+)
+.failure("the node's label of a control plane does not match its role")
+.fix("kubectl label node NODE node-role.kubernetes.io/control-plane=, or …control-plane- to take it away");
 const TAINT_RULE: Rule = rule(
     "node-taint",
     Severity::Medium,
     "the taint keeps pods away from control planes that are no workers, and from no other node",
-)
+).failure("the node's taint of a control plane does not match its roles")
 .fix("kubectl taint node NODE node-role.kubernetes.io/control-plane:NoSchedule, with a - behind it to take it away");
 
 const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";

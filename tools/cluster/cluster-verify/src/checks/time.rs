@@ -14,12 +14,14 @@ const API_CLOCK_RULE: Rule = rule(
     Severity::High,
     "certificates, tokens and leases expire by the clock; a wrong clock breaks them",
 )
+.failure("its clock differs from this machine's")
 .fix("chronyc tracking, or timedatectl timesync-status, on that host and on this machine");
 const NODE_CLOCK_RULE: Rule = rule(
     "node-clock",
     Severity::Medium,
     "certificates, tokens and leases expire by the clock; a wrong clock breaks them",
 )
+.failure("it does not renew its lease on time: the cluster accepts no writes, or its clock is wrong")
 .fix("chronyc tracking, or timedatectl timesync-status, on that host and on this machine");
 
 const DATE_RESOLUTION: Duration = Duration::from_secs(1);

@@ -11,18 +11,22 @@ use crate::snapshot::ApiServer;
 const SKEW_POLICY_URL: &str = "https://kubernetes.io/releases/version-skew-policy/";
 const KUBELET_VERSION_RULE: Rule =
     rule("kubelet-version", Severity::Medium, "the platform sets the version of each host")
+        .failure("it runs another version than the document's")
         .fix("upgrade the host, or correct its version in the platform");
 const API_VERSION_RULE: Rule =
     rule("api-version", Severity::Medium, "the platform sets the version of each host")
+        .failure("it runs another version than the document's")
         .fix("upgrade the host, or correct its version in the platform");
 const KUBELET_SKEW_RULE: Rule = rule(
     "kubelet-skew",
     Severity::High,
     "a kubelet must not be newer than any API server, and at most three minor versions older",
 )
+.failure("the kubelet is newer than an API server, or more than three minor versions older")
 .reference(SKEW_POLICY_URL);
 const API_SKEW_RULE: Rule =
     rule("api-skew", Severity::High, "API servers must be within one minor version of each other")
+        .failure("the API servers are more than one minor version apart")
         .reference(SKEW_POLICY_URL);
 
 pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) -> Vec<Finding> {

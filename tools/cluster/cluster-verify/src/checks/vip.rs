@@ -11,9 +11,11 @@ use crate::snapshot::ApiServer;
 
 const VIP_API_RULE: Rule =
     rule("vip-api", Severity::Critical, "kubelets and kubectl reach the API at the virtual address")
+        .failure("the API does not answer at the virtual address")
         .fix("vip-status and lb-stats on the balancers");
 const VIP_HOLDER_RULE: Rule =
     rule("vip-holder", Severity::Critical, "exactly one balancer must hold the address")
+        .failure("no balancer holds the address, or several do")
         .fix("vip-status on the balancers");
 
 pub(super) fn check(

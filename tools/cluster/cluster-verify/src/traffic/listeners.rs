@@ -11,6 +11,7 @@ use records::{Finding, Rule, Severity};
 use crate::checks::rule;
 
 const RULE: Rule = rule("listener-traffic", Severity::High, "the balancers must forward to the node port")
+    .failure("the balancers do not forward to the node port")
     .fix("see lb-stats on the balancers, and the firewalls between them and the workers");
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Without a healthy server, haproxy accepts a connection and closes it at once.

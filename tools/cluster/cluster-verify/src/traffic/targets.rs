@@ -15,15 +15,19 @@ const MAX_PEERS: usize = 8;
 
 pub(super) const POD_RULE: Rule =
     rule("pod-traffic", Severity::Critical, "pods must reach the pods of other nodes")
+        .failure("its pods do not reach those of other nodes")
         .fix("check the network plugin's pods, the routes, and the firewalls between these nodes");
 const MTU_FIX: &str =
     "lower the MTU of the nodes or of the network plugin to what the path between them carries";
 const SERVICE_RULE: Rule = rule("service-traffic", Severity::High, "pods must reach Services")
+    .failure("its pods do not reach Services")
     .fix("if pod-traffic passes, check kube-proxy on this node");
 const DNS_RULE: Rule = rule("dns-traffic", Severity::High, "pods must resolve the names of Services")
+    .failure("its pods do not resolve the names of Services")
     .fix("if service-traffic passes: kubectl -n kube-system logs -l k8s-app=kube-dns");
 const BALANCER_RULE: Rule =
     rule("balancer-traffic", Severity::High, "pods must reach the API through the balancers")
+        .failure("its pods do not reach the API through the balancers")
         .fix("check that the pods' outgoing traffic is masqueraded or routed, and the balancers' firewalls");
 /// The kinds of targets that `probe.sh` knows, causes before their effects.
 pub(super) const KINDS: [(&str, Rule); 4] =

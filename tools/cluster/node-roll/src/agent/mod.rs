@@ -202,10 +202,11 @@ impl Agent {
 
     /// Adds the roll to the log that `bareplane history` reads.
     fn append_history(&self, journal: &Journal) -> io::Result<()> {
+        let hosts = if journal.done.is_empty() { "no host".to_owned() } else { journal.done.join(", ") };
         let entry = serde_json::json!({
             "time": cli::rfc3339(SystemTime::now()).to_string(),
             "tool": "node-roll",
-            "changes": [format!("{} on {}", journal.name, journal.done.join(", "))],
+            "changes": [format!("{} on {hosts}", journal.name)],
         });
         let mut file = fs::OpenOptions::new().create(true).append(true).open(self.root.join(HISTORY_FILE))?;
         file.write_all(format!("{entry}\n").as_bytes())

@@ -27,10 +27,8 @@ impl Roll<'_> {
         let mut turns = Turns { batches, drain, may_reboot };
         let findings = loop {
             let request = ApiRequest::Forecast(turns.clone());
-            let findings: Vec<NodeFinding> = self
-                .cluster
-                .retry(timeout, || self.cluster.api("", &request))
-                .or_else(|failure| self.without_pods(failure))?;
+            let findings: Vec<NodeFinding> =
+                self.cluster.retry(timeout, || self.cluster.api("", &request)).map_err(with_release_hint)?;
             // The roll skips a dead worker, so its pods stop nothing.
             let mut blocked: Vec<_> = findings
                 .iter()
@@ -71,16 +69,16 @@ impl Roll<'_> {
         };
         let request = ApiRequest::Pods { node: node.to_owned(), workloads: None, pod_selector: None };
         let pods = self.cluster.retry(SETTLE_TIMEOUT, || self.cluster.api("", &request));
-        let pods: NodePods = pods.or_else(|failure| self.without_pods(failure))?;
+        let pods: NodePods = pods.map_err(with_release_hint)?;
         Ok(pods.workloads.iter().filter_map(Workload::baseline).collect())
     }
+}
 
-    fn without_pods<T: Default>(&self, failure: Failure) -> Result<T> {
-        let hint = "install this release of node-roll on the control planes";
-        if !self.operation.can_do_without_pods(&failure) {
-            return Err(if failure.kind == Kind::Invalid { failure.or_hint(hint) } else { failure });
-        }
-        cli::warn_with_hint(format!("applications are not protected: {}", failure.message), hint);
-        Ok(T::default())
+/// The agent of an earlier release rejects the requests about pods.
+fn with_release_hint(failure: Failure) -> Failure {
+    if failure.kind == Kind::Invalid {
+        failure.or_hint("install this release of node-roll on the control planes")
+    } else {
+        failure
     }
 }

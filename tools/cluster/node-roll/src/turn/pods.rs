@@ -36,16 +36,12 @@ impl Turn<'_> {
         let now = || self.cluster.transport.now();
         let mut baselines = self.progress().workloads;
         baselines.retain(|baseline| !baseline.id.is_daemon_set());
-        let leaving = match self.retry(|| self.fetch_pods(node, &[])) {
-            Err(failure) if self.operation.can_do_without_pods(&failure) => None,
-            result => Some(result?.evictable),
-        };
+        let leaving = self.retry(|| self.fetch_pods(node, &[]))?.evictable;
         let (mut deadline, mut evicted_at, mut shown) = (now() + policy.timeout, now(), None);
         loop {
             let waited = now() - evicted_at;
             baselines.retain(|baseline| !self.gives_up_on(baseline, waited));
-            let (round, awaited) =
-                self.retry(|| self.evict_round(node, policy, leaving.as_ref(), &baselines))?;
+            let (round, awaited) = self.retry(|| self.evict_round(node, policy, &leaving, &baselines))?;
             if !round.removed.is_empty() {
                 evicted_at = now();
             }
@@ -75,13 +71,14 @@ impl Turn<'_> {
         &self,
         node: &str,
         policy: &DrainPolicy,
-        leaving: Option<&BTreeSet<String>>,
+        leaving: &BTreeSet<String>,
         baselines: &[Baseline],
     ) -> Result<(Round, Vec<String>)> {
         // Two turns of one batch must not both count on the other's replica.
         let _guard = self.roll.eviction_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut only, mut awaited) = (leaving.cloned(), Vec::new());
-        if let Some(only) = only.as_mut().filter(|_| !baselines.is_empty()) {
+        let mut only = leaving.clone();
+        let mut awaited = Vec::new();
+        if !baselines.is_empty() {
             for (baseline, workload) in pair(baselines, self.fetch_pods(node, baselines)?) {
                 let ready = workload.local_ready().filter(|replica| only.contains(&replica.uid));
                 let kept: Vec<_> =
@@ -90,8 +87,11 @@ impl Turn<'_> {
                 only.retain(|uid| !kept.contains(&uid));
             }
         }
-        let request =
-            ApiRequest::Evict { name: node.to_owned(), only, grace_period_secs: policy.grace_period_secs };
+        let request = ApiRequest::Evict {
+            name: node.to_owned(),
+            only: Some(only),
+            grace_period_secs: policy.grace_period_secs,
+        };
         Ok((self.cluster.api(self.name, &request)?, awaited))
     }
 

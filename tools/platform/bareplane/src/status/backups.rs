@@ -8,11 +8,14 @@ use records::Status;
 use super::Survey;
 use super::report::{Report, coarse};
 
-const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
+/// One run may be missed, as during a reboot.
+fn max_age(schedule: &str) -> Duration {
+    if schedule == "off" { Duration::MAX } else { 2 * platform::longest_interval(schedule) }
+}
 
 /// Adds the problems of the backups, and describes the newest.
 pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
-    let schedule = survey.platform.cluster.backup.as_ref().map_or("daily", |backup| &backup.schedule);
+    let schedule = survey.platform.cluster.backup.schedule.as_str();
     let planes = survey.results(survey.platform.control_planes(), "ages", report);
     let scheduled = survey.platform.control_planes().filter(|_| schedule != "off");
     for (host, units) in survey.results(scheduled, "units", report) {
@@ -38,7 +41,7 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
             "no backup".to_owned()
         }
         Some(age) => {
-            if schedule == "daily" && age > MAX_DAILY_BACKUP_AGE {
+            if age > max_age(schedule) {
                 report.add(
                     Status::Fail,
                     BACKUP.check,
@@ -69,6 +72,6 @@ fn last_failure(survey: &Survey, host: &str, schedule: &str) -> Option<String> {
             if is_uncopied { "has not reached the off-site store" } else { "failed" }
         ));
     }
-    let age = copy_age.filter(|age| schedule == "daily" && *age > MAX_DAILY_BACKUP_AGE)?;
+    let age = copy_age.filter(|age| *age > max_age(schedule))?;
     Some(format!("no backup has reached the off-site store for {}", coarse(age)))
 }

@@ -11,6 +11,7 @@ use super::report::{Report, coarse};
 use super::{Scope, Survey, backups, causes, operation};
 use crate::{abridged, plural};
 
+pub(super) const UNREACHABLE: &str = "unreachable";
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 
 #[derive(Deserialize)]
@@ -50,14 +51,25 @@ pub(super) fn kubectl(survey: &Survey, arguments: &str) -> String {
     survey.ssh("", &format!("{KUBECTL} {arguments}"))
 }
 
+/// Whether ssh's reason is about the network, so that no other login would work either.
+fn is_silent(failure: &str) -> bool {
+    let failure = failure.to_lowercase();
+    ["timed out", "time limit", "no route", "unreachable"].iter().any(|words| failure.contains(words))
+}
+
 pub(super) fn hosts(survey: &Survey) -> Report {
     let mut report = Report::new("hosts");
     for host in &survey.platform.hosts {
         if let Some(failure) = survey.probes.hosts.get(&host.name).and_then(|probes| probes.failure.as_ref())
         {
-            report
-                .add(Status::Fail, "unreachable", &host.name, failure, &survey.ssh(&host.name, "true"))
-                .severity = Severity::Critical;
+            let login = survey.ssh(&host.name, "true");
+            let finding = report.add(Status::Fail, UNREACHABLE, &host.name, failure, &login);
+            finding.severity = Severity::Critical;
+            if let Some(address) = host.addresses().next().filter(|_| is_silent(failure)) {
+                finding.fix(format!(
+                    "look at its console; if it is lost, see node-replace(1); `ping -c 3 {address}`"
+                ));
+            }
         }
     }
     let total = survey.platform.hosts.len();
@@ -66,8 +78,8 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     causes::judge_disks(survey, &mut report);
     causes::judge_machines(survey, &mut report);
     super::hardening::judge_firewalls(survey, &mut report);
-    operation::judge(survey, &mut report);
-    report.with_summary(format!("{reached} of {total} reached"))
+    let operation = operation::judge(survey, &mut report);
+    report.with_summary(format!("{reached} of {total} reached{operation}"))
 }
 
 pub(super) fn balancers(survey: &Survey) -> Report {
@@ -225,6 +237,24 @@ pub(super) fn nodes(survey: &Survey) -> Report {
     report.with_summary(format!("{ready} of {total} ready{versions}"))
 }
 
+/// Whether any node has the unit of a default. A cluster of an earlier release gets it with its next apply.
+fn is_installed(survey: &Survey, key: &str, unit: &str, report: &mut Report) -> bool {
+    let units: Vec<_> =
+        survey.nodes().filter_map(|host| survey.probes.get(&host.name, "units").unit(unit)).collect();
+    if survey.scope != Scope::Everything || units.is_empty() || units.iter().any(|unit| !unit.is_missing) {
+        return true;
+    }
+    let next = survey.args.remote.flow_line("cluster-up plan");
+    report.add(
+        Status::Warn,
+        "not-applied",
+        &survey.platform.cluster.name,
+        format!("{key} is not in effect yet"),
+        &next,
+    );
+    false
+}
+
 pub(super) fn certificates(survey: &Survey) -> Report {
     let mut report = Report::new("certificates");
     let mut remaining = Vec::new();
@@ -232,13 +262,18 @@ pub(super) fn certificates(survey: &Survey) -> Report {
     if cluster.kubelet_certificates.is_some() || cluster.certificate_renewal.is_some() {
         survey.results(survey.nodes(), "units", &mut report);
     }
+    let has_approver = cluster.kubelet_certificates.is_some()
+        && is_installed(survey, "cluster.kubelet_certificates", "bareplane-approver.service", &mut report);
+    let has_renewal = cluster.certificate_renewal.is_some()
+        && is_installed(survey, "cluster.certificate_renewal", "bareplane-renewal.timer", &mut report);
+
     for (host, probe) in survey.results(survey.nodes(), "certificates", &mut report) {
         let units = survey.probes.get(host, "units");
         let is_control_plane = survey.platform.control_planes().any(|other| other.name == host);
-        if cluster.kubelet_certificates.is_some() && is_control_plane {
+        if has_approver && is_control_plane {
             survey.require_units(host, units, &["bareplane-approver.service"], &mut report);
         }
-        if cluster.certificate_renewal.is_some()
+        if has_renewal
             && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
             && units
                 .unit("bareplane-renewal.service")

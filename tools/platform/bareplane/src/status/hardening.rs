@@ -63,6 +63,8 @@ pub(super) fn note(survey: &Survey) -> Option<Finding> {
         ("cluster.audit", cluster.audit.is_some() || has_flag("audit-policy-file")),
         ("cluster.pod_security", cluster.pod_security.is_some() || has_flag("admission-control-config-file")),
         ("cluster.kubelet_certificates", verifies_kubelets || has_flag("kubelet-certificate-authority")),
+        ("cluster.certificate_renewal", cluster.certificate_renewal.is_some()),
+        ("cluster.backup.offsite", platform.offsite().is_some()),
         ("firewall", platform.firewall.is_some()),
         ("hardening", platform.hardening.is_some()),
         ("tls", platform.tls.is_some() || lacks_addon("traefik")),

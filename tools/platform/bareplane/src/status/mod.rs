@@ -11,6 +11,7 @@ pub(crate) mod check_result;
 mod cluster;
 mod components;
 mod curl;
+mod effects;
 mod facts;
 mod fallback;
 mod hardening;

@@ -39,15 +39,17 @@ impl Operation {
     }
 }
 
-pub(super) fn judge(survey: &Survey, report: &mut Report) {
+/// Reports an operation that is stuck. Returns the words that end the area's summary while one is running.
+pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
     let observer = survey.cluster_result("operation", Probe::has_result, report);
-    if let Some(Operation::Stuck(why)) = observer.map(|(host, _)| Operation::seen_by(survey, host)) {
-        report.add(
-            Status::Fail,
-            "stuck-operation",
-            &survey.platform.cluster.name,
-            why,
-            &survey.args.remote.flow_line("node-roll status"),
-        );
+    match observer.map_or(Operation::None, |(host, _)| Operation::seen_by(survey, host)) {
+        Operation::None => String::new(),
+        Operation::Running(hosts) if hosts.is_empty() => "; an operation is running".to_owned(),
+        Operation::Running(hosts) => format!("; a roll is running, at {}", crate::abridged(&hosts)),
+        Operation::Stuck(why) => {
+            let next = survey.args.remote.flow_line("node-roll status");
+            report.add(Status::Fail, "stuck-operation", &survey.platform.cluster.name, why, &next);
+            String::new()
+        }
     }
 }

@@ -9,9 +9,15 @@ use platform_records::AreaStatus;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
+use super::cluster::UNREACHABLE;
+use super::effects;
 use super::report::{Report, rank};
 use super::zabbix::{self, Triggers};
 use crate::Format;
+
+/// With these, a dead host takes at most 15 lines.
+const MAX_EFFECT_LINES: usize = 8;
+const FOLD_INDENT: &str = "    - ";
 
 const STATUSES: [(Status, &str, &str); 5] = [
     (Status::Pass, "pass", "ok"),
@@ -83,18 +89,44 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
         )
     };
     let mut text: String = reports.iter().map(area_line).collect();
-    let findings = worst_first(reports).into_iter().map(|finding| (label(finding.status), finding));
-    for (label, finding) in findings.chain(notes(reports).map(|note| ("note", note))) {
+    let findings = worst_first(reports);
+    let cause_of =
+        |finding: &Finding| findings.iter().copied().find(|dead| effects::follows_from(finding, dead));
+    let labelled = findings.iter().map(|finding| (label(finding.status), *finding));
+    let all: Vec<_> = labelled.chain(notes(reports).map(|note| ("note", note))).collect();
+
+    for (label, finding) in all.iter().copied().filter(|(_, finding)| cause_of(finding).is_none()) {
         let (advice, command) = advice_and_command(finding);
         text += "\n";
         text +=
             &cli::wrap_text(&format!("{label} "), &format!("{}: {}", finding.target, finding.check), columns);
         text += &cli::wrap_text("    ", &description(finding), columns);
+        if finding.check == UNREACHABLE {
+            let others = all.iter().map(|(_, other)| *other);
+            let folded: Vec<_> = others.filter(|other| cause_of(other) == Some(finding)).collect();
+            text += &fold(&effects::lines(finding, &folded), columns);
+        }
         if !advice.is_empty() {
             text += &cli::wrap_text("    fix:  ", advice, columns);
         }
         // A command is never wrapped, so that it can be copied.
         text += &cli::wrap_text("    next: ", command, usize::MAX);
+    }
+    text
+}
+
+/// Gives each effect one line, and counts those that have no room.
+fn fold(effects: &[String], columns: usize) -> String {
+    let room = columns.saturating_sub(FOLD_INDENT.len() + 3);
+    let shown = if effects.len() > MAX_EFFECT_LINES { MAX_EFFECT_LINES - 1 } else { effects.len() };
+
+    let mut text = String::new();
+    for effect in &effects[..shown] {
+        let ellipsis = if effect.chars().count() > room { "..." } else { "" };
+        text += &cli::wrap_text(FOLD_INDENT, &format!("{effect:.room$}{ellipsis}"), usize::MAX);
+    }
+    if shown < effects.len() {
+        text += &format!("{FOLD_INDENT}and {} more; --format json has all\n", effects.len() - shown);
     }
     text
 }

@@ -97,7 +97,43 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
                 .collect(),
         })
     };
-    addons.iter().map(stage_one).collect()
+    let staged = addons.iter().map(stage_one).collect::<Outcome<Vec<_>>>()?;
+
+    if up.comparison.is_some() && run.is_running() && !run.findings.has_local_failure() {
+        check_all(run, &staged)?;
+    }
+    Ok(staged)
+}
+
+/// Tries the add-ons that change against the API server, before any part runs.
+fn check_all(run: &mut Run, addons: &[StagedAddon]) -> Outcome {
+    let seed = run.seed().selected();
+    for addon in addons.iter().filter(|addon| !addon.is_removed()) {
+        addon.provide(run, &seed)?;
+        let (result, _) = run.attempt(|run| run.query(&seed, &addon.command("check", &[])))?;
+        let Ok(reply) = result else {
+            // An earlier part may bring the API back.
+            run.report.message("the add-ons are not tried, since the API does not answer");
+            return Ok(());
+        };
+
+        for finding in reply.findings()? {
+            if finding.check == "addon-invalid" {
+                run.add_danger(&format!("addons.{}", addon.name), finding);
+            } else {
+                run.findings.missing.push(finding);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Installs or removes the add-ons in turn. The seed first gets all files, since an object may move between them.
+pub(super) fn converge_all(run: &mut Run, seed: &Hosts, addons: &[StagedAddon], verb: Verb) -> Outcome {
+    if run.has_cluster() {
+        addons.iter().try_for_each(|addon| addon.provide(run, seed))?;
+    }
+    addons.iter().try_for_each(|addon| addon.converge_beside(run, seed, addons, verb))
 }
 
 fn look_up_images(run: &mut Run, addon: &Addon, files: &[HostFile]) -> Outcome {
@@ -121,7 +157,7 @@ pub(super) fn images_of(
 ) -> Outcome<Option<std::collections::BTreeSet<String>>> {
     let manifest = match &files.iter().map(|file| run.local_path(file)).collect::<Vec<_>>()[..] {
         [manifest] if addon.chart.is_none() => fs::read_to_string(manifest).unwrap_or_default(),
-        [values, chart] => {
+        [values, _, chart] => {
             let version = &run.platform().cluster.kubernetes;
             let command = [
                 "helm",
@@ -182,7 +218,12 @@ pub(super) fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) 
     if addon.chart.is_none() {
         return Ok(vec![run.stage(&format!("{prefix}.yaml"), content)?]);
     }
-    let mut files = stage_json(run, &format!("{prefix}.values"), renderer.values().map(sorted))?;
+    let mut files = Vec::new();
+    if let Some(values) = run.or_local_problem(renderer.values()) {
+        let secrets = renderer.secrets(&values);
+        files.push(run.stage(&format!("{prefix}.values"), format!("{:#}\n", sorted(values)))?);
+        files.push(run.stage(&format!("{prefix}.secrets"), secrets.to_string())?);
+    }
     files.push(run.stage(&format!("{prefix}.tgz"), content)?);
     Ok(files)
 }
@@ -253,25 +294,34 @@ impl StagedAddon {
 
     /// Installs or removes the add-on, or plans that.
     pub(super) fn converge(&self, run: &mut Run, seed: &Hosts, verb: Verb) -> Outcome {
+        converge_all(run, seed, std::slice::from_ref(self), verb)
+    }
+
+    fn converge_beside(&self, run: &mut Run, seed: &Hosts, all: &[Self], verb: Verb) -> Outcome {
         if !run.has_cluster() {
             if verb == Verb::Plan && !seed.is_empty() && !self.is_removed() {
                 run.plan_creation(&format!("add-on {}", self.name));
             }
             return Ok(());
         }
+        run.step(seed, &self.command(verb, all))
+    }
+
+    fn provide(&self, run: &mut Run, seed: &Hosts) -> Outcome {
         run.send(seed, self.files.as_deref().unwrap_or_default())?;
         if self.may_need_helm && run.system.find("helm").is_some() {
             run.lend_programs(seed, &["helm"])?;
         }
+        Ok(())
+    }
+
+    fn command(&self, mode: impl Into<Arg>, all: &[Self]) -> Remote {
         let action = if self.is_removed() { "remove" } else { "install" };
-        let command = Remote::node_step("addon", verb).args([
-            action,
-            &self.name,
-            &self.namespace,
-            &self.timeout_s.to_string(),
-        ]);
-        let command = command
-            .args(self.deletable.iter().map(|object| Arg::literal(&format!("--delete-data={object}"))));
-        run.step(seed, &command.timeout(&format!("{}s", self.timeout_s * 2 + 300)))
+        let others = all.iter().filter(|other| other.name != self.name && !other.is_removed());
+        Remote::node_step("addon", mode)
+            .args([action, &self.name, &self.namespace, &self.timeout_s.to_string()])
+            .args(self.deletable.iter().map(|object| Arg::literal(&format!("--delete-data={object}"))))
+            .args(others.map(|other| format!("--beside={}={}", other.name, other.namespace)))
+            .timeout(&format!("{}s", self.timeout_s * 2 + 300))
     }
 }

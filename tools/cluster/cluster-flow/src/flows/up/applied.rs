@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::time::SystemTime;
 
 use cli::Context;
 use cluster_records::{AppliedChange, AppliedDocument, ChangeSummary};
 use host_records::ChangeClass;
-use platform::{KeyChange, Platform};
+use platform::{KeyChange, Platform, SafeDefault, plain_key};
 use serde_json::Value;
 
 use super::parts::Selection;
@@ -63,6 +62,26 @@ fn digest(value: &Value) -> String {
     files::sha256_hex(value.to_string().as_bytes())
 }
 
+fn in_effect(text: &str, held: &[SafeDefault]) -> Option<Platform> {
+    platform::parse(&platform::without_defaults(text, held)?).ok()
+}
+
+/// Returns the document as it was in effect; `None` if it is of a later release.
+fn read_platform(record: &AppliedDocument) -> Option<Platform> {
+    if record.version != AppliedDocument::VERSION {
+        return None;
+    }
+    let mut held = SafeDefault::ALL.to_vec();
+    if let Some(keys) = &record.held_defaults {
+        held.retain(|default| keys.iter().any(|key| key == default.key()));
+    }
+    in_effect(&record.document, &held)
+}
+
+fn held_keys(run: &Run) -> Vec<String> {
+    run.document.held_defaults.iter().map(|default| default.key().to_owned()).collect()
+}
+
 /// Returns each control plane's copy; `None` for one that has none.
 fn read_copies(run: &mut Run, planes: &Hosts) -> Outcome<Vec<Option<AppliedDocument>>> {
     let command =
@@ -85,15 +104,14 @@ fn read_copies(run: &mut Run, planes: &Hosts) -> Outcome<Vec<Option<AppliedDocum
 
 impl Applied {
     pub(super) fn read(run: &mut Run, parts: Option<String>) -> Outcome<Self> {
-        let text = run.platform().redact(&run.document.text);
-        let wanted = text.as_deref().and_then(|text| platform::parse(text).ok());
-        let mut applied = Self { text: text.filter(|_| wanted.is_some()), parts, ..Self::default() };
-        let copies = read_copies(run, &run.hosts().control_planes().joined())?;
+        let mut applied = Self { parts, ..Self::default() };
+        let planes =
+            run.hosts().control_planes().filter(|host| host.has_joined() || host.has_remains_of("restore"));
+        let copies = read_copies(run, &planes)?;
         applied.record = copies.iter().flatten().max_by_key(|copy| copy.serial).cloned();
         applied.is_incomplete = copies.iter().any(|copy| *copy != applied.record);
         if let Some(record) = &applied.record {
-            applied.platform =
-                platform::parse(&record.document).ok().filter(|_| record.version == AppliedDocument::VERSION);
+            applied.platform = read_platform(record);
             if applied.platform.is_none() {
                 let why = format!(
                     "the document that {} applied at {} is of a later release, and is not compared",
@@ -105,17 +123,38 @@ impl Applied {
                     why,
                     "install that release of Bareplane",
                 );
-                applied.text = None;
             }
         }
-        if let Some((before, after)) = applied.platform.as_ref().zip(wanted.as_ref()) {
-            applied.changes = platform::changes(before, after);
+        Ok(applied)
+    }
+
+    /// Compares this run's document with the record. From here on, the run is recorded.
+    pub(super) fn compare(&mut self, run: &Run) {
+        let text = run.platform().redact(&run.document.text);
+        let wanted = text.as_deref().and_then(|text| in_effect(text, &run.document.held_defaults));
+        let is_of_later_release = self.record.is_some() && self.platform.is_none();
+        if wanted.is_some() && !is_of_later_release {
+            self.text = text;
+        }
+
+        if let Some((before, after)) = self.platform.as_ref().zip(wanted.as_ref()) {
+            self.changes = platform::changes(before, after);
             // A swap of the addresses adds none.
             let has_same_addresses = before.all_vips().count() == after.all_vips().count()
                 && before.all_vips().all(|vip| after.all_vips().any(|other| other == vip));
-            applied.changes.retain(|change| change.key != "network.extra_vips" || !has_same_addresses);
+            self.changes.retain(|change| change.key != "network.extra_vips" || !has_same_addresses);
         }
-        Ok(applied)
+    }
+
+    pub(super) fn is_recorded(&self) -> bool {
+        self.text.is_some()
+    }
+
+    /// Returns the hosts that keep the record. On a machine without a cluster, it would hide that of a backup.
+    pub(super) fn holders(&self, run: &Run) -> Hosts {
+        run.hosts()
+            .control_planes()
+            .filter(|host| host.has_joined() || (host.is_selected && self.has_set_up_nodes))
     }
 
     /// Whether a run of all parts on all hosts has shown that the record describes the cluster.
@@ -142,7 +181,7 @@ impl Applied {
         self.is_pending(key) || self.changes.iter().any(|change| change.key == key)
     }
 
-    /// Prints the keys by class, the gravest first, and the changes of others that this document takes back.
+    /// Prints the keys by class, the gravest first, and adds the dangers among them.
     pub(super) fn summarize(&self, run: &mut Run) {
         let pending = self.history().iter().filter(|old| old.is_pending).map(|old| (&old.key, old.class));
         // A key has the class of its last change.
@@ -155,24 +194,36 @@ impl Applied {
                 run.report.records(&[Hosted { host: None, inner: ChangeSummary { class, keys } }]);
             }
         }
-        for change in &self.changes {
-            let former = digest(&change.after);
-            let Some(old) =
-                self.history().iter().rfind(|old| old.key == change.key && old.before_sha256 == former)
-            else {
-                continue;
-            };
-            let why = format!(
-                "this document takes back the change of {} that {} applied at {}",
-                change.key, old.by, old.time
-            );
-            if run.is_plan() {
-                let fix = "if your copy is out of date, update it; `etcd-check applied` on a control plane prints the cluster's";
-                run.warn(&run.cluster(), "taken-back", why, fix);
-            } else {
-                run.report.message(why);
-            }
+
+        if run.is_running() && self.is_recorded() {
+            self.changes.iter().for_each(|change| self.check(run, change));
         }
+    }
+
+    /// An old copy of the document must not undo a colleague's work, delete data or remove a protection.
+    fn check(&self, run: &mut Run, change: &KeyChange) {
+        let key = &change.key;
+        let former = digest(&change.after);
+        let undone = self.history().iter().rfind(|old| old.key == *key && old.before_sha256 == former);
+        // The document must name an add-on's removal, so no old copy causes it.
+        let deletes_data = change.class == ChangeClass::DeletesData && change.item_of("addons").is_none();
+
+        let (check, why) = match undone {
+            Some(old) if old.by != operator() => (
+                "taken-back",
+                format!(
+                    "this document takes back the change of {key} that {} applied at {}",
+                    old.by, old.time
+                ),
+            ),
+            _ if deletes_data => ("deletes-data", format!("this change of {key} deletes data")),
+            _ if change.removes_protection() => {
+                ("removes-protection", format!("this change of {key} removes a protection"))
+            }
+            _ => return,
+        };
+        let fix = "if your copy is out of date, update it; `etcd-check applied` on a control plane prints the cluster's";
+        run.add_danger(&plain_key(key), run.finding(&run.cluster(), check, why, fix));
     }
 
     /// Records the document before the first change, if it is another one.
@@ -205,7 +256,9 @@ impl Applied {
         };
         let mut completed = self.record.clone();
         if let Some((record, text)) = completed.as_mut().zip(self.text.clone()) {
-            (record.document, record.lock) = (text, read_lock_file(run));
+            record.document = text;
+            record.held_defaults = Some(held_keys(run));
+            record.lock = read_lock_file(run);
             complete(record);
         }
         if completed.is_some() && completed == self.record && !self.is_incomplete {
@@ -215,17 +268,14 @@ impl Applied {
     }
 
     fn write(&mut self, run: &mut Run, edit: impl FnOnce(&mut AppliedDocument)) -> Outcome {
-        // A record on a machine without a cluster would hide that of the backup which is restored to it.
-        let planes = run
-            .hosts()
-            .control_planes()
-            .filter(|host| host.has_joined() || (host.is_selected && self.has_set_up_nodes));
+        let planes = self.holders(run);
         let Some(text) = self.text.clone().filter(|_| !run.is_plan() && !planes.is_empty()) else {
             return Ok(());
         };
         let mut record = self.record.clone().unwrap_or_default();
         if self.started_at.is_none() {
-            let (by, time) = (operator(), cli::rfc3339(SystemTime::now()).to_string());
+            let by = operator();
+            let time = run.history.time.clone();
             record.changes.extend(self.changes.iter().map(|change| AppliedChange {
                 key: change.key.clone(),
                 class: change.class,
@@ -239,6 +289,7 @@ impl Applied {
             let (select, parts) = (run.options.select.clone(), self.parts.clone());
             record = AppliedDocument {
                 document: text,
+                held_defaults: Some(held_keys(run)),
                 by,
                 time,
                 select,
@@ -255,17 +306,25 @@ impl Applied {
             .work
             .write("applied.json", serde_json::to_string(&record).invalid("recording the run")? + "\n")?;
         self.record = Some(record);
-        // The record is no change that the document asks for, so it is not printed.
-        let count = run.report.change_count;
-        let (result, lines) = run.attempt(|run| run.copy(&planes, &[file], AppliedDocument::PATH))?;
-        (run.report.change_count, self.recorded_count, self.is_incomplete) = (count, count, result.is_err());
-        if result.is_err() {
-            run.report.replay(&lines);
-            let why = "not every control plane has the record of this run";
-            run.report_unchecked(&run.cluster(), "applied-document", why, "repair it, and run this again");
-        }
+        self.is_incomplete = !leave_record(run, &planes, file, AppliedDocument::PATH)?;
+        self.recorded_count = run.report.change_count;
         Ok(())
     }
+}
+
+/// Copies a file to the control planes, and returns whether all have it. The document asks for no such change, so none
+/// is printed.
+pub(super) fn leave_record(run: &mut Run, planes: &Hosts, file: String, target: &str) -> Outcome<bool> {
+    let count = run.report.change_count;
+    let (result, lines) = run.attempt(|run| run.copy(planes, &[file], target))?;
+    run.report.change_count = count;
+
+    if result.is_err() {
+        run.report.replay(&lines);
+        let why = "not every control plane has the record of this run";
+        run.report_unchecked(&run.cluster(), "applied-document", why, "repair it, and run this again");
+    }
+    Ok(result.is_ok())
 }
 
 fn read_lock_file(run: &Run) -> Option<String> {

@@ -12,12 +12,23 @@ use super::sections::{read_ca, read_login_files, read_private_key};
 use super::tls::{self, Identity};
 
 const ELASTIC_VERSION: &str = "8.19.6";
+/// The operator skips a user with a shorter password, and stays ready.
+const MIN_ELASTIC_PASSWORD: usize = 6;
 /// The annotation with the condition for which node-step waits.
 const WAIT_FOR: &str = "bareplane/wait-for";
 
 /// Returns the resources of a container that carries traffic. Without requests, any busy pod would starve it.
 fn reserved(cpu: &str) -> Value {
     json!({"requests": {"cpu": cpu, "memory": "128Mi"}})
+}
+
+/// Fails for a danger, unless it is accepted by this name. Then it is a warning.
+pub(super) fn check_danger(platform: &Platform, name: &str, reason: String, hint: &str) -> cli::Result<()> {
+    if platform.accepts(name) {
+        cli::warn_once(reason, hint);
+        return Ok(());
+    }
+    Err(cli::Error::invalid("", reason).hint(format!("{hint}; to keep it, add {name} to `accept`")))
 }
 
 /// Returns why Elastic's operator would refuse a CA, and a hint.
@@ -64,14 +75,25 @@ impl Renderer<'_> {
         read_secrets(&mut secret_values)?;
         merge(&mut values, secret_values);
         if self.addon.is_built_in && self.platform.cluster.failover == Failover::Fast {
-            failover::add_values(&mut values, &self.addon.name, self.platform);
+            for gap in failover::add_values(&mut values, &self.addon.name, self.platform) {
+                let name = format!("addons.traefik.values.{}", gap.key);
+                check_danger(self.platform, &name, format!("add-on traefik: {}", gap.reason), gap.hint)?;
+            }
         }
         if let Some(tls) =
             self.platform.tls.as_ref().filter(|_| self.addon.is_built_in && self.addon.name == "traefik")
         {
-            Identity::read(tls)?.add_to_traefik(&mut values)?;
+            Identity::read(self.platform, tls)?.add_to_traefik(&mut values)?;
         }
         Ok(values)
+    }
+
+    /// Returns those of a chart's values that no message may show: the document's, and the logins and keys that follow
+    /// from it. A number that could be a port is no secret, unless it comes from `secret_values`.
+    pub(crate) fn secrets(&self, values: &Value) -> Value {
+        let mut secrets = Vec::new();
+        collect_secrets(values, &json!(self.addon.values), &json!(self.addon.secret_values), &mut secrets);
+        secrets.into()
     }
 
     /// Returns the manifest of an add-on that has no chart.
@@ -228,7 +250,13 @@ impl Renderer<'_> {
         let ca = read_ca(login.ca_file.as_deref().unwrap_or_default())?;
         let key = read_private_key(self.addon.value("ca_key").as_str().unwrap_or_default(), "ca_key")?;
         if let Some((reason, hint)) = unusable_ca(&ca, &key) {
-            cli::warn_with_hint(format!("the add-on elastic will not become ready: {reason}"), hint);
+            let reason = format!("the add-on elastic will not become ready: {reason}");
+            check_danger(self.platform, "addons.elastic.values.ca_key", reason, hint)?;
+        }
+        if password.len() < MIN_ELASTIC_PASSWORD {
+            let reason =
+                format!("Elasticsearch needs a password of at least {MIN_ELASTIC_PASSWORD} characters");
+            return Err(cli::Error::invalid("reading logins.elasticsearch", reason));
         }
         let user = login.user.unwrap_or_default();
         let mut admin =
@@ -279,7 +307,7 @@ impl Renderer<'_> {
         let Some((login, tls)) = self.platform.logins.get("kafka").zip(self.platform.tls.as_ref()) else {
             return Ok(objects);
         };
-        let (identity, [password, _]) = (Identity::read(tls)?, read_login_files(login)?);
+        let (identity, [password, _]) = (Identity::read(self.platform, tls)?, read_login_files(login)?);
         let mut servers = self.platform.endpoints.kafka.iter().filter_map(|server| host_and_port(server));
         if let Some((host, _)) = servers.find(|(host, _)| !identity.is_valid_for(host)) {
             return Err(cli::Error::invalid(
@@ -348,6 +376,32 @@ impl Renderer<'_> {
     }
 }
 
+/// `own` and `secret` are the document's `values` and `secret_values` at the place of `value`.
+fn collect_secrets(value: &Value, own: &Value, secret: &Value, secrets: &mut Vec<Value>) {
+    match value {
+        Value::Object(entries) => {
+            for (key, entry) in entries {
+                if ["password", "data"].contains(&key.as_str()) {
+                    secrets.push(entry.clone());
+                } else {
+                    collect_secrets(entry, &own[key], &secret[key], secrets);
+                }
+            }
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                collect_secrets(item, &own[index], &secret[index], secrets);
+            }
+        }
+        _ => {
+            let may_be_port = value.as_u64().is_some_and(|number| u16::try_from(number).is_ok());
+            if !secret.is_null() || (!own.is_null() && !may_be_port) {
+                secrets.push(value.clone());
+            }
+        }
+    }
+}
+
 /// Replaces each reference with its secret.
 fn read_secrets(value: &mut Value) -> cli::Result<()> {
     match value {
@@ -407,6 +461,19 @@ mod tests {
     }
 
     #[test]
+    fn only_the_documents_values_and_derived_logins_are_secret() {
+        let values = json!({"name": "traefik", "port": 30080, "pin": 4711, "url": "pg://a:b@c", "git": {"password": "tulip"}});
+        let mut secrets = Vec::new();
+        collect_secrets(
+            &values,
+            &json!({"port": 30080, "url": "pg://a:b@c"}),
+            &json!({"pin": 4711}),
+            &mut secrets,
+        );
+        assert_eq!(secrets, [json!(4711), json!("pg://a:b@c"), json!("tulip")]);
+    }
+
+    #[test]
     fn each_broker_advertises_the_port_that_the_balancers_forward_to_it() {
         let (list, node_port) =
             render("  kafka: ['kafka.lan:9094']\naddons: [{name: kafka, values: {replicas: 3}}]", 9097);
@@ -440,7 +507,7 @@ mod tests {
         std::fs::write(directory.path().join("password"), "secret").unwrap();
         let sections = "  elasticsearch: ['https://10.77.0.100:9200']\n\
             logins: {elasticsearch: {user: admin, password: 'file:DIR/password', ca_file: DIR/ca.pem}}\n\
-            addons: [{name: elastic, values: {ca_key: 'file:DIR/ca.pem'}}]";
+            addons: [{name: elastic, values: {ca_key: 'file:DIR/ca.pem'}}]\naccept: [addons.elastic.values.ca_key]";
         let (list, node_port) = render(&sections.replace("DIR", directory.path().to_str().unwrap()), 9200);
         let http = &list["items"][2]["spec"]["http"];
         assert_eq!(http["service"]["spec"]["ports"][0]["nodePort"], node_port);

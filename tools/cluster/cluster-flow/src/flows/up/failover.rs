@@ -34,18 +34,27 @@ const READINESS_CONFLICTS: [&str; 18] = [
     "/service/nameOverride",
 ];
 
+/// A value of the document that leaves Traefik without a part of the fast failover.
+pub(super) struct Gap {
+    pub(super) key: String,
+    pub(super) reason: String,
+    pub(super) hint: &'static str,
+}
+
 /// Completes the values of the add-on `name`. Those that it has stay.
-pub(super) fn add_values(values: &mut Value, name: &str, platform: &Platform) {
+pub(super) fn add_values(values: &mut Value, name: &str, platform: &Platform) -> Vec<Gap> {
+    let mut gaps = Vec::new();
     match name {
         "traefik" => {
-            add_traefik_values(values);
-            watch_through_balancers(values, platform);
+            gaps.extend(add_traefik_values(values));
+            gaps.extend(watch_through_balancers(values, platform));
         }
         "argocd" => add_defaults(values, argocd(platform)),
         "local-path" => add_defaults(values, requests("10m", "32Mi")),
         "metallb" => add_defaults(values, json!({"controller": requests("10m", "64Mi")})),
         _ => {}
     }
+    gaps
 }
 
 fn requests(cpu: &str, memory: &str) -> Value {
@@ -63,7 +72,7 @@ fn argocd(platform: &Platform) -> Value {
         "redis": small, "dex": small, "applicationSet": small, "notifications": small})
 }
 
-fn add_traefik_values(values: &mut Value) {
+fn add_traefik_values(values: &mut Value) -> Option<Gap> {
     // Without `status`, Traefik retries only while it has sent nothing, so no request is delivered twice.
     let middlewares = json!({RETRY_MIDDLEWARE: {"retry": {"attempts": ATTEMPTS}}});
     let entry_point = json!({"http": {"middlewares": []}});
@@ -86,11 +95,12 @@ fn add_traefik_values(values: &mut Value) {
     let file = &values["providers"]["file"];
     // A middleware that does not exist would disable every route.
     if file["enabled"] != true || file["content"]["http"]["middlewares"][RETRY_MIDDLEWARE].is_null() {
-        cli::warn_with_hint(
-            "add-on traefik: its values leave no place for the retry middleware, so a dead node fails requests",
-            "write your dynamic configuration as a mapping in providers.file.content",
-        );
-        return;
+        return Some(Gap {
+            key: "providers.file".into(),
+            reason: "its values leave no place for the retry middleware, so a dead node fails requests"
+                .into(),
+            hint: "write your dynamic configuration as a mapping in providers.file.content",
+        });
     }
     for port in ["web", "websecure"] {
         append(values, &format!("/ports/{port}/http/middlewares"), format!("{RETRY_MIDDLEWARE}@file"));
@@ -100,15 +110,15 @@ fn add_traefik_values(values: &mut Value) {
             append(values, "/additionalArguments", format!("{option}{value}"));
         }
     }
-    add_readiness_route(values);
+    add_readiness_route(values)
 }
 
 /// A watch on a dead control plane stays silent for 45 s, in which a rollout can replace every pod that Traefik knows.
 /// The balancers close such a connection, and Traefik's pings reveal a dead balancer.
-fn watch_through_balancers(values: &mut Value, platform: &Platform) {
+fn watch_through_balancers(values: &mut Value, platform: &Platform) -> Option<Gap> {
     let network = &platform.network;
     let vip = network.vips.iter().find(|vip| vip.is_ipv4() == network.service_cidr.is_some());
-    let Some(vip) = vip.filter(|_| platform.has_balancers()) else { return };
+    let vip = vip.filter(|_| platform.has_balancers())?;
     let affects_connection = |name: &str| {
         ["KUBERNETES_SERVICE_", "HTTP2_", "HTTPS_PROXY"]
             .iter()
@@ -117,10 +127,11 @@ fn watch_through_balancers(values: &mut Value, platform: &Platform) {
     let mut own_names =
         values["env"].as_array().into_iter().flatten().filter_map(|entry| entry["name"].as_str());
     if let Some(name) = own_names.find(|name| affects_connection(name)) {
-        return cli::warn_with_hint(
-            format!("add-on traefik: values.env sets {name}, so its connection to the API is left to you"),
-            "remove that variable, or Traefik may miss a rollout when a control plane dies",
-        );
+        return Some(Gap {
+            key: "env".into(),
+            reason: format!("values.env sets {name}, so it may miss a rollout when a control plane dies"),
+            hint: "remove that variable",
+        });
     }
     add_defaults(values, json!({"env": []}));
     for (name, value) in [
@@ -130,18 +141,18 @@ fn watch_through_balancers(values: &mut Value, platform: &Platform) {
     ] {
         append(values, "/env", json!({"name": name, "value": value}));
     }
+    None
 }
 
 /// Traefik's /ping succeeds before it has read any Ingress. On a booting node, where kube-proxy may start later, it
 /// would answer 404 for half a minute. So the probe reaches /ping through an Ingress.
-fn add_readiness_route(values: &mut Value) {
+fn add_readiness_route(values: &mut Value) -> Option<Gap> {
     let argument = has_argument(values, "--providers.kubernetesingress.").then_some("/additionalArguments");
     if let Some(key) = READINESS_CONFLICTS.into_iter().find(|key| values.pointer(key).is_some()).or(argument)
     {
         let key = key[1..].replace('/', ".");
-        return cli::warn(format!(
-            "add-on traefik: with your {key}, a pod may be ready before it has its routes"
-        ));
+        let reason = format!("with your {key}, a pod may be ready before it has its routes");
+        return Some(Gap { key, reason, hint: "remove that value" });
     }
     let redirect = json!({"bareplane-ready": {"redirectRegex": {"regex": "^.+$", "replacement": "/ping"}}});
     let providers = json!({"file": {"content": {"http": {"middlewares": redirect}}}, "kubernetesIngress": {"allowEmptyServices": true}});
@@ -156,6 +167,7 @@ fn add_readiness_route(values: &mut Value) {
             "traefik.ingress.kubernetes.io/router.middlewares": "bareplane-ready@file"}},
         "spec": {"ingressClassName": "traefik", "rules": [{"http": {"paths": [path]}}]}});
     append(values, "/extraObjects", ingress);
+    None
 }
 
 /// Traefik ignores the case of its options.

@@ -69,7 +69,7 @@ pub(super) fn look_up_own(run: &mut Run, origin: &str, images: &BTreeSet<String>
     Ok(())
 }
 
-/// Warns if an image is missing, or the login is refused. Returns whether further images can be looked up.
+/// Warns if an image is missing, and refuses a wrong login. Returns whether further images can be looked up.
 pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool> {
     let registry = registry_of(image);
     let mirror = first_mirror(run.platform(), registry)
@@ -113,7 +113,9 @@ pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool>
             );
         }
         Some("auth") if credentials.is_some() => {
-            run.warn(server, "server-login", "it refuses the login", format!("correct {login_key}"));
+            let finding =
+                run.finding(server, "server-login", "it refuses the login", format!("correct {login_key}"));
+            run.add_danger(login_key, finding);
         }
         Some(reason) => run.report.message(format!("{origin} is not checked: {reason}")),
     }

@@ -11,7 +11,7 @@ use records::{Severity, Status};
 use serde_json::{Value, json};
 
 use super::parts::{Addons, Balancers, Init, Join, Packages, Reconfigure, Repositories, Upgrade, Verify};
-use super::{Up, comparison};
+use super::{Up, comparison, operators};
 use crate::hosts::Host;
 use crate::remote::Remote;
 use crate::reply::HostFinding;
@@ -52,7 +52,7 @@ pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
                 change.class = ChangeClass::Rolling;
             }
         }
-        warn_of_removed_node(run, &change)?;
+
         up.applied.changes.push(change);
     }
     for change in refused {
@@ -129,7 +129,7 @@ fn check_endpoints(run: &mut Run, up: &Up) {
     let keys = [VIPS, EXTRA_VIPS, "load_balancing.vrid"].into_iter();
     for key in keys.filter(|key| is_split && up.selects(&Balancers) && up.applied.is_changing(key)) {
         let why = format!("while the balancers differ in {key}, several may hold the virtual address");
-        run.warn(&run.cluster(), "balancers-differ", why, "select all balancers");
+        run.add_danger(key, run.finding(&run.cluster(), "balancers-differ", why, "select all balancers"));
     }
 }
 
@@ -241,6 +241,7 @@ fn changed_servers(run: &mut Run, up: &Up) -> Outcome<Vec<KeyChange>> {
             .for_each(|addon| addon.values.extend(values.clone()));
     }
     let mut changes = platform::changes(&running, run.platform());
+    operators::check_growth(run, &changes)?;
     changes.retain(|change| change.class == ChangeClass::Impossible);
     Ok(changes)
 }
@@ -262,37 +263,12 @@ fn running_values(run: &mut Run, addon: &Addon) -> Outcome<Vec<(String, Value)>>
     Ok(values.iter().filter_map(Value::as_object).flat_map(Clone::clone).collect())
 }
 
-/// A node that only leaves the document goes on running, and the firewalls of the others cut it off.
-fn warn_of_removed_node(run: &mut Run, change: &KeyChange) -> Outcome {
-    let removed = change
-        .item_of("hosts")
-        .filter(|name| change.after.is_null() && change.key == format!("hosts[{name}]"));
-    if let Some(name) = removed.filter(|_| has_balancer_role(&change.before["roles"])) {
-        let why = "this balancer has left the document; if its keepalived still runs, it will claim the virtual address";
-        run.warn(
-            name,
-            "balancer-remains",
-            why,
-            "switch it off, or run `systemctl disable --now keepalived` on it",
-        );
-    }
-    if let Some(name) = removed
-        && get(run, "default", "node", name)?.is_some()
-    {
-        let fix = format!(
-            "run `cluster-reset --select name={name}` with the former document; if it is dead, see node-replace(1)"
-        );
-        run.warn(name, "node-remains", "this node has left the document, but not the cluster", fix);
-    }
-    Ok(())
-}
-
-fn get(run: &mut Run, namespace: &str, kind: &str, name: &str) -> Outcome<Option<Value>> {
+pub(super) fn get(run: &mut Run, namespace: &str, kind: &str, name: &str) -> Outcome<Option<Value>> {
     get_json(run, &["-n", namespace, "get", "--ignore-not-found", kind, name])
 }
 
 /// Returns `None` if there is no such object, or if the API does not answer; the part that needs it then fails.
-fn get_json(run: &mut Run, args: &[&str]) -> Outcome<Option<Value>> {
+pub(super) fn get_json(run: &mut Run, args: &[&str]) -> Outcome<Option<Value>> {
     let output = run.try_output(&run.seed(), &Remote::kubectl(&[args, &["-o", "json"]].concat()))?;
     Ok(output.and_then(|text| serde_json::from_str(&text).ok()))
 }

@@ -74,12 +74,12 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
         let mut owners = BTreeMap::new();
         for (name, facts) in &machines {
             if let Some(twin) = facts.get(identity).and_then(|value| owners.insert(value, name)) {
-                run.warn(
-                    name,
-                    identity,
-                    format!("it has the {identity} of {twin}, but each node needs its own"),
-                    fix,
-                );
+                let why = format!("it has the {identity} of {twin}, but each node needs its own");
+                if new_nodes.names().any(|new| new == name || new == twin) {
+                    run.add_danger(identity, run.finding(name, identity, why, fix));
+                } else {
+                    run.warn(name, identity, why, fix);
+                }
             }
         }
     }
@@ -125,7 +125,8 @@ fn check_size(run: &mut Run, up: &Up, host: &Host, facts: &Facts) {
     }
     if let Some(free) = mebibytes("free").filter(|free| *free < MIN_FREE_MIB) {
         let why = format!("only {free} MiB are free for images, so the kubelet may evict pods");
-        run.warn(host.name(), "disk", why, "enlarge the file system of /var/lib/containerd");
+        let finding = run.finding(host.name(), "disk", why, "enlarge the file system of /var/lib/containerd");
+        run.add_danger(&format!("disks.{}", host.name()), finding);
     }
 }
 
@@ -156,7 +157,7 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
     for finding in findings.iter().filter(|finding| finding.check == "route") {
         let fix =
             format!("choose another {} before the cluster exists; it cannot change later", finding.target);
-        run.warn(host.name(), "route", &finding.why, fix);
+        run.add_danger(&finding.target, run.finding(host.name(), "route", &finding.why, fix));
     }
     Ok(())
 }

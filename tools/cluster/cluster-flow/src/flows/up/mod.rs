@@ -9,6 +9,9 @@ mod applied;
 mod calico;
 mod catalog;
 mod comparison;
+mod defaults;
+mod departures;
+mod directory;
 mod failover;
 mod images;
 mod impossible;
@@ -16,6 +19,7 @@ mod kubeadm;
 mod kubelet_certificates;
 mod machines;
 mod mirror_list;
+mod operators;
 mod parts;
 mod prerequisites;
 mod sections;
@@ -27,6 +31,7 @@ mod trial;
 use self::applied::Applied;
 use self::calico::Calico;
 use self::comparison::Comparison;
+use self::directory::Directory;
 use self::kubeadm::Kubeadm;
 use self::parts::Selection;
 use self::sources::Sources;
@@ -121,6 +126,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
         upgrading: Hosts::default(),
         resumed: Hosts::default(),
     };
+    let directory = Directory::read(run);
     let kubeconfig = parts::Kubeconfig::new(run, args.kubeconfig_out.as_deref());
     let list =
         |run: &Run, up: &Up| [&up.selection.parts(run)[..], &[&kubeconfig as &dyn ListedPart<Up>]].concat();
@@ -137,7 +143,11 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     // The order depends on the hosts' state.
     let parts = list(run, &up);
     run.run_parts_and(&mut up, &parts, |run, up, name| up.applied.finish_part(run, name))?;
-    up.applied.finish(run, &up.selection)
+    up.applied.finish(run, &up.selection)?;
+    if up.applied.is_recorded() && !run.is_plan() && !run.findings.is_unresolved {
+        directory.save(run, &up.applied.holders(run))?;
+    }
+    Ok(())
 }
 
 impl Up {
@@ -150,13 +160,16 @@ impl Up {
         if run.is_running() || run.has_logins() {
             run.check_authorities(&run.hosts())?;
         }
+        self.applied = Applied::read(run, part_list)?;
+        defaults::settle(run, &self.selection, self.applied.platform.as_ref())?;
         self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
         if self.is_runnable {
-            self.applied = Applied::read(run, part_list)?;
+            self.applied.compare(run);
             machines::check(run, self)?;
             sources::check_and_complete(run, self)?;
             self.comparison = Comparison::make(run, self)?;
             impossible::check(run, self)?;
+            departures::check(run, self)?;
             self.applied.summarize(run);
         }
         prerequisites::check_new_cluster(run, &self.selection);

@@ -5,7 +5,7 @@ use records::Status;
 
 use super::Up;
 use super::kubeadm::Kubeadm;
-use super::parts::{Balancers, INSTALLED_COMMANDS, Init, Join, Repositories, Selection};
+use super::parts::{Balancers, INSTALLED_COMMANDS, Init, Join, Repositories, Selection, Verify};
 use super::sources::Nodes;
 use crate::hosts::Hosts;
 use crate::local::install_hint;
@@ -13,14 +13,21 @@ use crate::part::{Commands, ListedPart, Parts};
 use crate::remote::Remote;
 use crate::run::{Outcome, Run};
 
-/// Refuses a document on which a selected part would fail, and warns of settings that fail later.
+/// Refuses a document with a danger, or on which a selected part would fail. Warns of settings that may fail later.
 pub(super) fn check_document(run: &mut Run, selection: &Selection, kubeadm: &Kubeadm) -> cli::Result<()> {
+    if !selection.has_only(&[&Verify]) {
+        let dangers = platform::dangers(&run.document.text, &run.options.accept);
+        if !dangers.is_empty() {
+            return Err(Error::invalid_all(format!("reading {}", run.document.path), dangers));
+        }
+    }
     for warning in platform::warnings(&run.document.text) {
         run.report.message(format!("{}: {warning}", run.document.path));
     }
     let mut problems = platform::setup_problems(&run.document.text);
     problems.retain(|found| {
         selection.has_name(found.part)
+            && !run.options.accept.contains(&found.problem.path)
             && !(found.problem.path == "network.api_endpoint" && kubeadm.has_endpoint(run))
     });
     if problems.is_empty() {

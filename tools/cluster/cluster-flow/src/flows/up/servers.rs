@@ -26,7 +26,7 @@ pub(super) fn try_plan(run: &mut Run, server: &str, plan: &[&str]) -> Outcome {
     Ok(())
 }
 
-/// Warns if the Git server refuses the login of the charts. The branch may not exist yet.
+/// Refuses the run if the Git server refuses the login of the charts. The branch may not exist yet.
 pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
     let login: Login = run.platform().logins.get("charts").cloned().unwrap_or_default();
     let command = [
@@ -42,7 +42,13 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
     match error_code(run, &without_home, &command.concat())?.as_deref() {
         None | Some("not_found") => {}
         Some("auth") => {
-            run.warn("charts", "server-login", "the Git server refuses the login", "correct logins.charts");
+            let finding = run.finding(
+                "charts",
+                "server-login",
+                "the Git server refuses the login",
+                "correct logins.charts",
+            );
+            run.add_danger("logins.charts", finding);
         }
         Some(reason) => run.report.message(format!("logins.charts is not checked: {reason}")),
     }

@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use cli::{Context, Error};
-use platform::Tls;
+use platform::{Platform, Tls};
 use serde_json::{Value, json};
 use x509::{Bundle, Chain, PrivateKey};
 
-use super::catalog::secret;
+use super::catalog::{check_danger, secret};
 use super::failover::{add_defaults, append, has_argument};
 use super::sections::read_private_key;
 
@@ -22,7 +22,7 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn read(tls: &Tls) -> cli::Result<Self> {
+    pub(super) fn read(platform: &Platform, tls: &Tls) -> cli::Result<Self> {
         let path = &tls.cert_file;
         let bundle = Bundle::read(path.as_ref()).context("reading tls.cert_file")?;
         if bundle.damaged_count > 0 {
@@ -33,9 +33,23 @@ impl Identity {
         key.public_key().context("reading tls.key")?;
         let chain =
             Chain::for_key(bundle.certificates, &key).context(format!("reading {path} and tls.key"))?;
-        // A refusal would also stop every repair of the cluster.
-        for (defect, hint) in defects(&chain, SystemTime::now()) {
-            cli::warn_once(format!("{path}: {defect}"), hint);
+
+        let now = SystemTime::now();
+        for other in chain.unrelated() {
+            let omission =
+                format!("{path}: {} is no issuer of its certificate, and is left out", other.subject);
+            cli::warn_once(
+                omission,
+                "remove it, or add the intermediate certificate that is missing below it",
+            );
+        }
+        for (defect, hint) in defects(&chain, now) {
+            check_danger(platform, "tls.cert_file", format!("{path}: {defect}"), hint)?;
+        }
+        let first = chain.first_to_expire();
+        if (now..now + EXPIRY_WARNING).contains(&first.not_after) {
+            let end = cli::rfc3339(first.not_after);
+            cli::warn_once(format!("{path}: {} expires at {end}", first.subject), "replace it before then");
         }
         Ok(Self { chain, key })
     }
@@ -92,13 +106,9 @@ impl Identity {
     }
 }
 
-/// Returns the reasons for which clients may refuse a chain, each with a hint.
+/// Returns the reasons for which clients refuse a chain, each with a hint.
 fn defects(chain: &Chain, now: SystemTime) -> Vec<(String, &'static str)> {
     let mut defects = Vec::new();
-    for other in chain.unrelated() {
-        let defect = format!("{} is no issuer of its certificate, and is left out", other.subject);
-        defects.push((defect, "remove it, or add the intermediate certificate that is missing below it"));
-    }
     if !chain.leaf().has_alternative_names {
         let defect = "its certificate has no subject alternative name, so clients refuse it".to_owned();
         defects.push((defect, "issue one with the names and addresses that clients use"));
@@ -115,8 +125,6 @@ fn defects(chain: &Chain, now: SystemTime) -> Vec<(String, &'static str)> {
     let end = cli::rfc3339(first.not_after);
     if first.not_after <= now {
         defects.push((format!("{} expired at {end}, so clients refuse it", first.subject), "replace it"));
-    } else if first.not_after <= now + EXPIRY_WARNING {
-        defects.push((format!("{} expires at {end}", first.subject), "replace it before then"));
     }
     defects
 }

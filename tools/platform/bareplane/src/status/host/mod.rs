@@ -76,7 +76,7 @@ impl Settings {
     ) -> Result<Self> {
         let mut reduced = platform.without_addons();
         // An off-site store is not valid without its login.
-        (reduced.cluster.backup, reduced.cluster.certificate_renewal) = (None, None);
+        reduced.cluster.backup.offsite = None;
         let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
         if let Some(sections) = document.as_object_mut() {
             sections.retain(|name, _| {
@@ -108,12 +108,7 @@ impl Settings {
                 .load_balancing
                 .as_ref()
                 .map_or_default(|balancing| balancing.stats_socket.clone()),
-            backup_dir: platform
-                .cluster
-                .backup
-                .as_ref()
-                .map_or("/var/backups/bareplane", |backup| &backup.dir)
-                .to_owned(),
+            backup_dir: platform.cluster.backup.dir.clone(),
             vips: platform.network.vips.iter().map(ToString::to_string).collect(),
             urls: platform.monitoring.as_ref().map_or_default(|monitoring| monitoring.urls.clone()),
             // Only the operator has a login with which to search the logs.

@@ -2,8 +2,8 @@
 
 use super::network::{self, Network};
 use super::{logging, updates};
-use crate::flows::up::Up;
 use crate::flows::up::addon_files::{self, StagedAddon};
+use crate::flows::up::{Up, operators};
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
@@ -40,7 +40,9 @@ impl Part<Up> for Addons {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<StagedAddon>> {
-        addon_files::stage(run, up, &Self::list(run, up))
+        let mut addons = Self::list(run, up);
+        operators::pin_kafka(run, up, &mut addons)?;
+        addon_files::stage(run, up, &addons)
     }
 
     fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
@@ -53,7 +55,7 @@ impl Part<Up> for Addons {
 }
 
 fn converge(run: &mut Run, seed: &Hosts, addons: &[StagedAddon], verb: Verb) -> Outcome {
-    addons.iter().try_for_each(|addon| addon.converge(run, seed, verb))?;
+    addon_files::converge_all(run, seed, addons, verb)?;
     if !run.has_cluster() {
         return Ok(());
     }

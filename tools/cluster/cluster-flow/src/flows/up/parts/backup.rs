@@ -27,7 +27,7 @@ impl Part<Up> for BackupTimer {
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
         // Only systemd knows which other schedules are valid.
-        let schedule = run.platform().cluster.backup.as_ref().map_or("daily", |backup| &backup.schedule);
+        let schedule = run.platform().cluster.backup.schedule.as_str();
         if up.comparison.is_some() && !["daily", "off"].contains(&schedule) {
             let reply = run.query(hosts, &command(run, "check"))?;
             run.findings.differences.extend(reply.findings()?);

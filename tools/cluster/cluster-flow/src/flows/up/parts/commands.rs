@@ -1,6 +1,6 @@
 //! The start of an apply: installs Bareplane's commands, for this run and for later checks and operations.
 
-use super::Verify;
+use super::{Init, Join, Verify};
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
 use crate::part::{Commands, Part};
@@ -63,12 +63,29 @@ impl Part<Up> for InstallCommands {
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
         require_seed(run)?;
         up.applied.begin(run)?;
+        run.note_start(intentions(run, up))?;
         let copied = if run.options.commands.is_none() { STATUS_COMMANDS } else { &[] };
         run.provide_commands(hosts, &[INSTALLED_COMMANDS, copied].concat())?;
         let is_settled =
             !up.expects_change && !run.may_have_unfinished_roll() && run.hosts().new_nodes().is_empty();
         if is_settled && up.selects(&Verify) { run.start_early_traffic_check() } else { Ok(()) }
     }
+}
+
+/// Returns the keys that the run changes, and the nodes that it adds.
+fn intentions(run: &Run, up: &Up) -> Vec<String> {
+    let mut intentions: Vec<_> = up.applied.changes.iter().map(|change| change.key.clone()).collect();
+    let new_nodes = run.selected().new_nodes();
+    let seed = run.seed();
+    if up.selects(&Init) {
+        intentions.extend(
+            new_nodes.named(seed.names()).names().map(|name| format!("create the cluster on {name}")),
+        );
+    }
+    if up.selects(&Join) {
+        intentions.extend(new_nodes.without(&seed).names().map(|name| format!("join {name}")));
+    }
+    intentions
 }
 
 /// This follows the findings of the preflight, which say more if a control plane is selected.

@@ -28,16 +28,13 @@ impl Part<Up> for Firewall {
         if up.selects(&NodePreparation) { run.selected() } else { Hosts::default() }
     }
 
-    fn preflight(&self, run: &mut Run, _: &mut Up, hosts: &Hosts) -> Outcome {
-        for (index, reason) in
-            run.platform().ineffective_open_ports().into_iter().filter(|_| !hosts.is_empty())
-        {
-            run.warn(
-                &run.cluster(),
-                "no-effect",
-                format!("firewall.open[{index}]: {reason}"),
-                "correct or remove the entry",
-            );
+    fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
+        if run.platform().firewall.is_none() || up.comparison.is_none() {
+            return Ok(());
+        }
+        let open_hosts = hosts.filter(|host| !host.has_remains_of(STEP));
+        for finding in run.query(&open_hosts, &Remote::node_step(STEP, "check"))?.findings()? {
+            run.add_danger(&format!("ports.{}", finding.current.as_deref().unwrap_or_default()), finding);
         }
         Ok(())
     }

@@ -24,7 +24,18 @@ impl Part<Up> for Groups {
         if up.selects(&Join) { run.selected().nodes() } else { run.selected().joined() }
     }
 
-    fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
+    fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
+        let mut taints = run.platform().cluster.node_groups.iter().flat_map(|group| &group.taints);
+        let may_evict = taints.any(|taint| taint.effect == "NoExecute");
+        let nodes = hosts.joined();
+        if !may_evict || nodes.is_empty() || up.comparison.is_none() {
+            return Ok(());
+        }
+
+        let check = Remote::node_step("node-groups", "check").args(nodes.names());
+        for finding in run.query(&run.seed(), &check)?.findings()? {
+            run.add_danger(&format!("evictions.{}", finding.target), finding);
+        }
         Ok(())
     }
 

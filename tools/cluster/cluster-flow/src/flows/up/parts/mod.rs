@@ -1,5 +1,6 @@
 //! The parts of cluster-up, in their order.
 
+mod access;
 mod addons;
 mod approver;
 mod backup;
@@ -13,6 +14,7 @@ mod init;
 mod join;
 mod kubeconfig;
 mod logging;
+mod membership;
 mod monitoring;
 mod network;
 mod nodes;
@@ -33,8 +35,9 @@ use cli::Error;
 
 pub(super) use self::{
     addons::Addons, balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init, join::Join,
-    kubeconfig::Kubeconfig, monitoring::Monitoring, network::Network, packages::Packages,
-    reconfigure::Reconfigure, repositories::Repositories, runtime::Runtime, upgrade::Upgrade, verify::Verify,
+    kubeconfig::Kubeconfig, monitoring::Monitoring, network::Network, nodes::NodePreparation,
+    packages::Packages, reconfigure::Reconfigure, renewal::Renewal, repositories::Repositories,
+    runtime::Runtime, upgrade::Upgrade, verify::Verify,
 };
 use super::Up;
 use crate::part::{ListedPart, Parts};
@@ -44,6 +47,7 @@ use crate::run::Run;
 const PARTS: &Parts<Up> = &[
     &commands::InstallCommands,
     &hosts::HostsFile,
+    &membership::Membership,
     &pod_security::PodSecurity::OfRunningCluster,
     &approver::Approver,
     &upgrade::Upgrade,
@@ -55,6 +59,7 @@ const PARTS: &Parts<Up> = &[
     &balancers::Balancers,
     &reconfigure::Reconfigure,
     &init::Init,
+    &access::RestoredAccess,
     &pod_security::PodSecurity::OfNewCluster,
     &join::Join,
     &groups::Groups,

@@ -8,7 +8,7 @@ use crate::part::{Commands, Part};
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote};
 use crate::run::{Outcome, Run, Verb};
 
-pub(super) struct NodePreparation;
+pub(in crate::flows::up) struct NodePreparation;
 
 impl Part<Up> for NodePreparation {
     type Checked = ();

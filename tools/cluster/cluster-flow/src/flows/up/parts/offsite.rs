@@ -63,8 +63,7 @@ impl Part<Up> for Offsite {
 fn converge(run: &mut Run, hosts: &Hosts, files: &[HostFile], verb: Verb) -> Outcome {
     run.send(hosts, files)?;
     sections::converge_agents(run, hosts, SECTION, verb)?;
-    let Some(platform::Backup { dir, offsite: Some(offsite), .. }) = run.platform().cluster.backup.clone()
-    else {
+    let platform::Backup { dir, offsite: Some(offsite), .. } = run.platform().cluster.backup.clone() else {
         return Ok(());
     };
     let is_copied = Remote::system("sh").args(["-c", IS_COPIED]).arg(Arg::literal(&dir));

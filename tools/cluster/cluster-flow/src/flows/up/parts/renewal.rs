@@ -6,7 +6,7 @@ use crate::part::{Commands, Part};
 use crate::remote::{Arg, Remote};
 use crate::run::{Outcome, Run, Verb};
 
-pub(super) struct Renewal;
+pub(in crate::flows::up) struct Renewal;
 
 impl Part<Up> for Renewal {
     type Checked = ();

@@ -69,7 +69,7 @@ impl Part<Up> for Upgrade {
         run.step(&up.upgrading, &apply_until(up, "prepare").timeout(NO_TIME_LIMIT))?;
         // A resumed upgrade has its backup, from before any change.
         if plan.changes_etcd() && up.resumed.is_empty() {
-            let dir = Arg::literal(&run.platform().cluster.backup.clone().unwrap_or_default().dir);
+            let dir = Arg::literal(&run.platform().cluster.backup.dir);
             let backup = Remote::command("etcd-check", "backup")
                 .arg("--dir")
                 .arg(dir)

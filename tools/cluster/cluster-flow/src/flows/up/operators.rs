@@ -1,0 +1,72 @@
+//! Keeps the operators of the catalog from doing more, or less, than the plan shows.
+
+use platform::{Addon, KeyChange, plain_key};
+use serde_json::Value;
+
+use super::Up;
+use super::impossible::{get, get_json};
+use crate::run::{Outcome, Run};
+
+/// A release of Strimzi, and the Kafka that it installs by default.
+const DEFAULT_KAFKA: (&str, &str) = ("1.2.0", "4.3.1");
+const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
+
+/// Gives a Kafka without a version the one that it runs. Strimzi would upgrade it with each of its own releases.
+pub(super) fn pin_kafka(run: &mut Run, up: &Up, addons: &mut [Addon]) -> Outcome {
+    let has_default_operator = addons
+        .iter()
+        .any(|addon| addon.name == "strimzi" && addon.version.as_deref() == Some(DEFAULT_KAFKA.0));
+    let is_unpinned =
+        |addon: &&mut Addon| addon.is_built_in && addon.name == "kafka" && addon.version.is_none();
+    let Some(addon) = addons.iter_mut().find(is_unpinned).filter(|addon| !addon.remove) else {
+        return Ok(());
+    };
+
+    let namespace = addon.namespace.as_deref().unwrap_or("default");
+    let running = if up.comparison.is_some() && run.is_running() {
+        get(run, namespace, "kafka", "main")?
+    } else {
+        None
+    };
+    let Some(kafka) = running else {
+        // A Kafka that was installed may only be out of sight, while the API is away.
+        let is_new =
+            up.applied.platform.as_ref().is_none_or(|former| former.built_in_addon("kafka").is_none());
+        if has_default_operator && is_new {
+            addon.version = Some(DEFAULT_KAFKA.1.to_owned());
+        }
+        return Ok(());
+    };
+
+    let pinned = kafka["spec"]["kafka"]["version"].as_str();
+    addon.version = pinned.or(kafka["status"]["kafkaVersion"].as_str()).map(str::to_owned);
+    if pinned.is_none() && up.applied.changes.iter().any(|change| change.item_of("addons") == Some("strimzi"))
+    {
+        let why = "Kafka has no version yet, so another release of its operator would upgrade the brokers";
+        let fix = "first apply the document without the change of strimzi";
+        run.add_danger("addons.kafka.version", run.finding(&run.cluster(), "kafka-version", why, fix));
+    }
+    Ok(())
+}
+
+/// Refuses a larger `storage` whose class cannot grow a volume. The operators would only warn, and stay ready.
+pub(super) fn check_growth(run: &mut Run, changes: &[KeyChange]) -> Outcome {
+    let grown = changes.iter().filter(|change| change.key.ends_with(".storage"));
+    for change in grown.filter(|change| change.class != host_records::ChangeClass::Impossible) {
+        let addon = change.item_of("addons").and_then(|name| run.platform().built_in_addon(name));
+        let name = addon.and_then(|addon| addon.values.get("storage_class")).cloned();
+        let Some(classes) = get_json(run, &["get", "storageclasses"])? else { continue };
+
+        let is_used = |class: &&Value| match &name {
+            Some(name) => class["metadata"]["name"] == *name,
+            None => class["metadata"]["annotations"][DEFAULT_CLASS] == "true",
+        };
+        let class = classes["items"].as_array().and_then(|items| items.iter().find(is_used));
+        if class.is_none_or(|class| class["allowVolumeExpansion"] != true) {
+            let why = format!("{} would have no effect: its storage class cannot grow a volume", change.key);
+            let fix = "restore the former size, or set allowVolumeExpansion if the class supports it";
+            run.add_danger(&plain_key(&change.key), run.finding(&run.cluster(), "no-effect", why, fix));
+        }
+    }
+    Ok(())
+}
