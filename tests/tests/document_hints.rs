@@ -28,19 +28,12 @@ const CONFLICTS: [&str; 9] = [
 struct Kind {
     name: &'static str,
     problems: fn(&str) -> Vec<Problem>,
-    
 }
 
-const PLATFORM: Kind = Kind {
-    name: "platform",
-    problems: |text| platform::parse(text).err().unwrap_or_default(),
-    
-};
-const PIPELINE: Kind = Kind {
-    name: "pipeline",
-    problems: |text| pipeline::parse(text).err().unwrap_or_default(),
-    
-};
+const PLATFORM: Kind =
+    Kind { name: "platform", problems: |text| platform::parse(text).err().unwrap_or_default() };
+const PIPELINE: Kind =
+    Kind { name: "pipeline", problems: |text| pipeline::parse(text).err().unwrap_or_default() };
 
 fn read_yaml(text: &str) -> Option<Value> {
     Some(yaml::parse(&text.replace("CHECKSUM", &"a".repeat(64))).ok()?.value.to_json())
@@ -173,8 +166,10 @@ impl Kind {
         let mut warned = BTreeSet::new();
         for (path, (document, pointer)) in self.keys() {
             let problems = self.problems_at(&with_value(&document, &pointer, Value::Null), &path);
-let is_own = |problem: &Problem| without_indexes(&problem.path) == path && problem.message == "has no value";
-for warning in problems.into_iter().filter(is_own) {
+            let is_own = |problem: &Problem| {
+                without_indexes(&problem.path) == path && problem.message == "has no value"
+            };
+            for warning in problems.into_iter().filter(is_own) {
                 let example = advised_text(&warning).and_then(read_yaml).expect("an example in YAML");
                 let followed = with_value(&document, &pointer, example);
                 let mut remaining = self.problems_at(&followed, &path);

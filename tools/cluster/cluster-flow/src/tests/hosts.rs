@@ -261,6 +261,7 @@ impl Cluster {
         self.assert_possible(call);
         let host = self.host(call.host);
         match call.words {
+            ["firewall", "check"] => Response::default(),
             [
                 name @ ("hosts-render" | "repo-setup" | "node-prep" | "runtime-config" | "containerd"
                 | "programs" | "packages" | "balancer" | "backup-timer" | "firewall"),
@@ -298,7 +299,7 @@ impl Cluster {
             ["kubeadm-upgrade", "plan" | "apply", ..] => self.upgrade(call),
             ["kubeadm-reconfigure", ..] => self.reconfigure(call),
             ["kubeadm-renew", "new-ca" | "issue" | "rotate", ..] | ["balancer-ca", ..] => self.rotate(call),
-            ["addon", _, "install" | "remove", ..] => self.converge_addon(call),
+            ["addon", "plan" | "apply", "install" | "remove", ..] => self.converge_addon(call),
             ["kubectl", ..] => self.get(call.words),
             ["kubeadm-renew", ..] => {
                 call.converge(!call.words.contains(&"--only-expired"), API_MANIFEST, || host.renewals += 1)
@@ -315,6 +316,7 @@ impl Cluster {
                 *host.files.entry(format!("{dir}/backup")).or_default() += call.stdin;
                 Response::default()
             }
+            ["systemd-analyze", ..] => Response::text("From now: 3h left"),
             ["vip-status", ..] => Response::records(
                 1,
                 &[json!({"record": "vip", "vip": "192.0.2.100", "local": false, "holders": []})],
@@ -322,8 +324,9 @@ impl Cluster {
             ["rm", .., path] => host.files.remove(*path).map_or_default(|_| Response::default()),
             [
                 "kubeadm-join" | "kubeadm-upgrade" | "sources" | "cluster-verify" | "cert-expiry"
-                | "spread-dns" | "manifest" | "addon" | "systemctl" | "node-replace" | "reset"
-                | "systemd-analyze" | "true" | "pod-security" | "confirm" | "rollback",
+                | "spread-dns" | "manifest" | "addon" | "systemctl" | "node-replace" | "reset" | "true"
+                | "pod-security" | "confirm" | "rollback" | "node-agents" | "save-access" | "review-access"
+                | "stop-balancer",
                 ..,
             ]
             | ["sh" | "bash", "-c", _]

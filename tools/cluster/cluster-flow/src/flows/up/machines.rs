@@ -141,8 +141,18 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
             .flat_map(platform::Host::addresses)
             .any(|address| Some(address) == gateway)
     };
-    let routes: Vec<_> =
-        lists.into_iter().flatten().flatten().filter(|route| !is_through_node(route)).collect();
+    let mut routes = Vec::new();
+    let network = &run.platform().network;
+    for (list, services) in lists.into_iter().zip([network.service_cidr, network.service_cidr6]) {
+        let mut list = list.unwrap_or_default();
+        // The kernel looks for a route before kube-proxy's rules see a packet. So a host without a default route
+        // needs one for the services.
+        let has_default_route = list.iter().any(|route| route["dst"] == "default");
+        if !has_default_route && let Some(services) = services {
+            list.retain(|route| route["dst"] != services.to_string());
+        }
+        routes.extend(list.into_iter().filter(|route| !is_through_node(route)));
+    }
     if routes.is_empty() {
         return Ok(());
     }
