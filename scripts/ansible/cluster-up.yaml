@@ -15,7 +15,8 @@
 # role, address, network or cluster ends the run before any host is changed. Other
 # differences, and findings that a command cannot fix, fail the last play.
 #
-# Unlike cluster-up it takes no lock, and every host's root can read the whole document.
+# Unlike cluster-up it takes no lock, sets up neither the firewall nor the timer of
+# backups, and every host's root can read the whole document.
 - name: Compare with the running cluster
   hosts: all
   gather_facts: false
@@ -62,6 +63,10 @@
     - name: Configure the container runtime
       ansible.builtin.include_tasks: {file: command.yaml}
       vars: {command: runtime-config, command_args: "{{ [] if ansible_check_mode else ['--restart'] }}"}
+    - name: Set up the approval and the renewal of certificates
+      ansible.builtin.include_tasks: {file: command.yaml}
+      vars: {command: node-agents, command_args: [--only, "{{ item }}", --tools-dir, "{{ bareplane | default('/usr/local/bin') }}"]}
+      loop: [approver, renewal]
 
 - name: Create the cluster's CA
   hosts: bareplane_seed
@@ -148,6 +153,23 @@
             withheld: "{{ {} if 'control_plane' in group_names else {'certificate_key': none, 'certificate_key_expires': none} }}"
           no_log: true
           changed_when: false
+        - name: Read the keys of the Secrets, unless encryption is off
+          delegate_to: "{{ seed_host }}"
+          ansible.builtin.slurp: {src: /etc/kubernetes/pki/encryption.yaml}
+          register: encryption
+          failed_when: false
+          no_log: true
+          when: "'control_plane' in group_names"
+        - name: Create the directory for those keys
+          ansible.builtin.file: {path: /etc/kubernetes/pki, state: directory, mode: "0755"}
+          when: encryption.content is defined
+        - name: Copy the keys
+          ansible.builtin.copy:
+            content: "{{ encryption.content | b64decode }}"
+            dest: /etc/kubernetes/pki/encryption.yaml
+            mode: "0600"
+          no_log: true
+          when: encryption.content is defined
         - name: Join
           ansible.builtin.include_tasks: {file: command.yaml}
           vars:

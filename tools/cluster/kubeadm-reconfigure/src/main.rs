@@ -33,6 +33,7 @@
 //!   prefix in it; the directory of the certificates
 //! - dropping the issuer of the service account tokens
 //! - the kubelet's cgroup driver, runtime and directories
+//! - a quota below the size of etcd's data, and a limit of pods below those that the node runs
 //!
 //! Unless `--force` is given, it also refuses to lose what the documents never had: a
 //! flag, volume, probe, container or any other field that was changed by hand, patches,

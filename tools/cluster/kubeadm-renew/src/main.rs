@@ -56,7 +56,7 @@
 //! # Rotating the CA
 //!
 //! `new-ca` and `rotate` are the steps of `cluster-renew --rotate-ca`, which brings the keys to all nodes and keeps the
-//! order of the phases. The CAs of etcd and of the front proxy stay.
+//! order of the phases. They replace the CAs of the front proxy and of a stacked etcd too.
 //!
 //! # Checks
 //!
