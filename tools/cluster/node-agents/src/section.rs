@@ -5,8 +5,7 @@ use std::path::Path;
 use cli::Context;
 use file_transaction::DesiredEntry;
 use platform::{Host, Maintenance, Packages, Platform};
-
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::sources::Sources;
 
@@ -95,20 +94,10 @@ impl Section {
 
     /// Adds a document with little more than the hosts and their network, so that most edits leave it as it is.
     pub(crate) fn add_hosts(&mut self, path: &str, platform: &Platform) -> cli::Result<()> {
-        let hosts: Vec<_> = platform
-        .hosts
-        .iter()
-        .map(|host| json!({"name": host.name, "roles": host.roles, "ip": host.ip, "ip6": host.ip6, "interface": host.interface}))
-        .collect();
-        let balancing = platform.load_balancing.as_ref().map(|settings| json!({"port": settings.port}));
-        let document = json!({
-            "version": platform.version,
-            "cluster": {"name": platform.cluster.name, "kubernetes": platform.cluster.kubernetes},
-            "network": platform.network,
-            "load_balancing": balancing,
-            "hosts": hosts,
-        });
-        self.add(path, serde_json::to_string_pretty(&document).invalid("printing the document")? + "\n");
+        self.add(
+            path,
+            serde_json::to_string_pretty(&hosts_document(platform)).invalid("printing the document")? + "\n",
+        );
         Ok(())
     }
 
@@ -129,5 +118,34 @@ impl Section {
             // The old content may be a secret.
             None => DesiredEntry::absent(path).secret(),
         })
+    }
+}
+
+fn hosts_document(platform: &Platform) -> Value {
+    let mut hosts = Vec::new();
+    for Host { name, roles, ip, ip6, interface, .. } in &platform.hosts {
+        hosts.push(json!({"name": name, "roles": roles, "ip": ip, "ip6": ip6, "interface": interface}));
+    }
+    let balancing = platform.load_balancing.as_ref();
+    json!({
+        "version": platform.version,
+        "cluster": {"name": platform.cluster.name, "kubernetes": platform.cluster.kubernetes},
+        "network": platform.network,
+        "load_balancing": balancing.map(|settings| json!({"vrid": settings.vrid, "port": settings.port})),
+        "hosts": hosts,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_document_of_the_hosts_is_valid_with_all_hosts_and_networks() {
+        let platform =
+            platform::parse(include_str!("../../../../tests/fixtures/examples/platform.yaml")).unwrap();
+        let reduced = platform::parse(&hosts_document(&platform).to_string()).unwrap();
+        assert_eq!(reduced.network, platform.network);
+        assert_eq!(reduced.hosts.len(), platform.hosts.len());
     }
 }
