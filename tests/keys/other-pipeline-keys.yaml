@@ -7,6 +7,7 @@ databases:
   other: {url: "jdbc:hsqldb:mem:other", driver: org.hsqldb.jdbc.JDBCDriver, user: app}
 kafka:
   brokers: ["kafka:9092"]
+  config: {compression.type: lz4}
   login: {user: shop, password: env:PASSWORD, ca_file: ca.crt}
   registry: {url: "https://schemas:8081", user: shop, password: env:PASSWORD}
 topics:

@@ -265,7 +265,7 @@ fn each_protection_of_a_pipeline_without_a_value_is_named() {
 }
 
 #[test]
-fn commands_print_the_warning_and_accept_its_example() {
+fn commands_refuse_an_empty_protection_and_accept_their_example() {
     let example = |name: &str| {
         fs::read_to_string(common::root().join(format!("tests/fixtures/examples/{name}.yaml"))).unwrap()
     };
@@ -287,11 +287,16 @@ fn commands_print_the_warning_and_accept_its_example() {
             let mut command = std::process::Command::new(common::binary(words[0]));
             let output = command.args(&words[1..]).arg(file.path()).output().unwrap();
             let messages = String::from_utf8_lossy(&output.stderr).into_owned();
-            assert!(output.status.success(), "{line}: {messages}");
-            messages.lines().find(|message| message.contains("has no value")).map(str::to_owned)
+            let refusal = messages.lines().find(|message| message.contains("has no value"));
+            assert_eq!(
+                output.status.code(),
+                Some(if refusal.is_some() { 2 } else { 0 }),
+                "{line}: {messages}"
+            );
+            refusal.map(str::to_owned)
         };
-        let warning = run(&document).expect(line);
-        let advice = warning.split('`').nth(1).unwrap();
+        let refusal = run(&document).expect(line);
+        let advice = refusal.split('`').nth(1).unwrap();
         let key = advice.split(' ').next().unwrap();
         assert_eq!(run(&document.replacen(key, advice, 1)), None);
     }

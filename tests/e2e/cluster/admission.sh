@@ -50,6 +50,7 @@ use_files() {
 sed -i '/pod_security:/d' platform.yaml
 hosts exec cp1 sh -c "echo mine >$FILES/notes"
 use_files privileged
+echo 'accept: [cluster.pod_security]' >>platform.yaml
 expect 0 up apply
 expect 0 try_privileged_pod
 [ "$(hosts exec cp1 ls $FILES | xargs)" = "notes plugins.json pods.json" ] || fail "the files are: $(hosts exec cp1 ls $FILES)"

@@ -101,6 +101,7 @@ expect 0 flow cluster-up "$PLATFORM_FILE"
 kubectl get node w1 >/dev/null || fail "the worker did not join again"
 proved "a worker is reset, and joins again"
 
+hosts exec cp1 systemctl start bareplane-backup.service
 stop_etcd_member cp1
 hosts exec w1 systemctl stop ssh
 collect 1
@@ -115,7 +116,7 @@ old_ca=$(hosts exec cp1 cat /etc/kubernetes/pki/ca.crt)
 expect 0 reset --destroy "$cluster"
 hosts exec cp1 test ! -e /var/lib/etcd/member || fail "etcd's data remains"
 expect 0 reset --destroy "$cluster"
-assert_records 'all(.check == "backups-remain")'
+assert_records 'map(.check) == ["backups-remain"]'
 expect 0 flow cluster-up "$PLATFORM_FILE"
 [ "$(hosts exec lb1 cat /etc/kubernetes/pki/ca.crt)" != "$old_ca" ] || fail "the balancer trusts the old CA"
 ! as_ana get pods 2>/dev/null || fail "the old cluster's certificate still works"

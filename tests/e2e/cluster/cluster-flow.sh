@@ -39,7 +39,7 @@ done
 write_document() {
   cat >"$1" <<END
 version: 1
-cluster: {name: lab, kubernetes: "1.36.3"}
+cluster: {name: lab, kubernetes: "1.36.3", backup: {offsite: off}}
 network: {domain: $2.example, node_cidrs: [192.0.2.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16, vips: [192.0.2.100]}
 load_balancing: {vrid: 51, interface: eth0, ca_file: /etc/haproxy/api/ca.pem}
 defaults: {commands: $WORK/commands}

@@ -25,6 +25,7 @@ expect 0 operator bareplane init --ssh-config ssh_config --lb lb1 --control-plan
 sed -i '/^  cni:/d; /^  runtime:/d; s|^packages:.*|packages: {kubernetes: {mirror: "file:/opt/mirror", key: key.asc}}|' platform.yaml
 set_kubernetes "$KUBERNETES_VERSION"
 add_cluster_setting 'kubeadm: {extra: [kube-proxy-lab.yaml, etcd-lab.yaml]}'
+add_cluster_setting 'backup: {offsite: off}'
 expect 0 operator cluster-up apply --kubeconfig-out admin.conf platform.yaml
 ! grep -e 'not checked' -e "$BAREPLANE_SUDO_PASSWORD" "$OUT" "$ERR" || fail "the password was printed, or a check left out"
 LAB_KUBECONFIG=admin.conf expect 0 kubectl get nodes -o json

@@ -14,7 +14,7 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 cat >platform.yaml <<END
 version: 1
-cluster: {name: lab, kubernetes: "1.36.3", runtime: {containerd: "2.1"}, cni: {calico: v3.31.7}}
+cluster: {name: lab, kubernetes: "1.36.3", runtime: {containerd: "2.1"}, cni: {calico: v3.31.7}, backup: {offsite: off}}
 network: {node_cidrs: [10.79.9.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16}
 hosts:
   - {name: cp1, roles: [control-plane, etcd], ip: 10.79.9.21}

@@ -44,7 +44,7 @@ PLAN=("$ROOT/scripts/cluster-up" --plan --commands /opt/bareplane --part "hosts,
 write_platform() {
   cat <<END
 version: 1
-cluster: {name: lab, kubernetes: "1.36.3"}
+cluster: {name: lab, kubernetes: "1.36.3", backup: {offsite: off}}
 network: {node_cidrs: [10.80.0.0/16], pod_cidr: 10.128.0.0/12, service_cidr: 10.96.0.0/16}
 hosts:
   - {name: cp1, roles: [control-plane, etcd], ip: 10.80.200.1}

@@ -14,7 +14,7 @@ trap 'status=$?; [ -z "$server" ] || kill "$server"; hosts down || true; end_tes
 PATH=$BAREPLANE_BIN:$PATH
 cat >"$WORK/platform.yaml" <<END
 version: 1
-cluster: {name: lab, kubernetes: "$KUBERNETES_VERSION"}
+cluster: {name: lab, kubernetes: "$KUBERNETES_VERSION", backup: {offsite: off}}
 network: {node_cidrs: [10.79.4.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16}
 hosts:
   - {name: cp1, roles: [control-plane, etcd], ip: 10.79.4.21}

@@ -58,6 +58,7 @@ for destination in root@192.0.2.21:22 forwarded behind ssh://root@192.0.2.10:220
   is_untouched gateway || fail "$destination: the gateway is changed"
   echo '127.0.0.1 localhost' >guest/etc/hosts
 done
+[ "$(inventory get 'firewall.open[0].port' platform.yaml)" = 22/tcp ] || fail "the firewall would close sshd's port"
 proved "cluster-up reaches the machine that init has reached: by a port, an alias or a jump host"
 
 rm -r guest/run/bareplane

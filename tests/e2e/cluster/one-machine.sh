@@ -17,12 +17,12 @@ ln -s "$ROOT/scripts/cluster-up" bin && cp "$PACKAGE_MIRROR/key.asc" "$ROOT"/tes
 printf '#!/bin/sh\nexec %s -F %s "$@"\n' "$(command -v ssh)" "$LAB_SSH_CONFIG" >bin/ssh && chmod +x bin/ssh
 sed -n '/^### One machine/,/^## /p' "$ROOT/docs/getting-started.md" | sed -n '/^```sh/,/^```$/{/^```/!p}' >guide.sh
 
-expect 0 client sh -c "$(sed -n 1p guide.sh)"
+expect 0 client sh -c "$(sed -n 1,2p guide.sh)"
 sed -i '/^  cni:/d; /^  runtime:/d; s|^defaults:|&\n  commands: /opt/bareplane|; s|^packages:.*|packages: {kubernetes: {mirror: "file:/opt/mirror", key: key.asc}}|' platform.yaml
 set_kubernetes "$KUBERNETES_VERSION"
 add_cluster_setting 'kubeadm: {extra: [kube-proxy-lab.yaml, etcd-lab.yaml]}'
-expect 1 client sh -c "$(sed -n 2p guide.sh)"
-expect 0 client sh -ec "$(sed 1,2d guide.sh)"
+expect 1 client sh -c "$(sed -n 3p guide.sh)"
+expect 0 client sh -ec "$(sed 1,3d guide.sh)"
 LAB_KUBECONFIG=admin.conf expect 0 kubectl get nodes -o json
 assert_records '.[0].items | length == 1 and all(.spec.taints == null and any(.status.conditions[]; .type == "Ready" and .status == "True"))'
 proved "one machine is a cluster that takes pods"

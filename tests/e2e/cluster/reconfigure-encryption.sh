@@ -43,7 +43,9 @@ assert_records 'length == 0'
 proved "a rotation finishes after a kill that left the API server stopped"
 
 cp original.yaml platform.yaml
-expect 0 up
+expect 1 up
+assert_records 'any(.check == "removes-protection") and none(.record == "change")'
+expect 0 up --accept cluster.encryption
 { is_in_clear early && hosts exec cp1 test ! -e $KEYS && [[ $(uploaded kubeadm-config) != *encryption-provider* ]]; } || fail "encryption is still on"
 assert_readable early
-proved "without the setting, Secrets are decrypted before the key goes"
+proved "switched off, Secrets are decrypted before the key goes"

@@ -73,7 +73,7 @@ assert_records 'length == 0'
 proved "a request is audited, a token accepted and the name served; kubelets and kube-proxy follow; a second run changes nothing"
 
 cp original.yaml platform.yaml
-expect 0 up
+expect 0 up --accept cluster.audit
 within 60 node_is "110 "
 { ! serves_name && ! is_token_accepted && ! proxy_listens; } || fail "a removed setting is still in effect"
 hosts exec cp1 test ! -e /etc/kubernetes/audit/policy.yaml || fail "the audit policy is left"

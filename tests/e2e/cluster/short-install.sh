@@ -21,6 +21,7 @@ as_operator() {
 expect 0 as_operator bareplane init --lb lb1 --control-plane cp1 --worker w1 --vip "$LAB_VIP"
 # The lab has no internet, and so its own Kubernetes, containerd and pod network.
 set_kubernetes "$KUBERNETES_VERSION"
+add_cluster_setting 'backup: {offsite: off}'
 sed -i '/^  cni:/d; /^  runtime:/d; /^packages:/d' platform.yaml
 lab_options=(--key key.asc --mirror file:/opt/mirror --skip-checks calico --extra kube-proxy-lab.yaml --extra etcd-lab.yaml)
 expect 1 as_operator cluster-up plan "${lab_options[@]}" platform.yaml

@@ -30,7 +30,7 @@ logins: {backup: {user: key, password: "env:SECRET"}}
 END
 cat >servers.yaml <<END
 version: 1
-cluster: {name: lab, kubernetes: "1.36.3"}
+cluster: {name: lab, kubernetes: "1.36.3", backup: {offsite: off}}
 network: {node_cidrs: [10.77.0.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16, api_endpoint: 10.77.0.21}
 defaults: {ssh: {user: root, port: @PORT@}}
 host_image: {authorized_keys: /dev/null}

@@ -111,7 +111,7 @@ assert_no_marker
 WORD=marker-new expect 1 up plan
 assert_records 'any(.path == "add-on shop" and (.diff | contains("+  url: ")))' && assert_no_marker
 WORD=marker-refused expect 1 up apply
-assert_records 'any(.check == "addon-ready" and (.current | contains("too weak")))' && assert_no_marker
+assert_records 'any(.check == "addon-invalid" and (.current | contains("too weak")))' && assert_no_marker
 expect 0 flow cluster-bundle --out "$WORK/bundle.tar.gz" "$WORK/platform.yaml"
 mkdir bundle && tar -xf bundle.tar.gz -C bundle
 grep -q licence bundle/*/platform.json || fail "the bundle lacks the keys of the values"

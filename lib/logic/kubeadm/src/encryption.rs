@@ -94,6 +94,13 @@ impl Keyring {
         Ok(Self(vec![Provider::generate(Some(settings))?]))
     }
 
+    /// Lets the keyring also read Secrets that are not encrypted.
+    #[must_use]
+    pub fn with_identity(mut self) -> Self {
+        self.0.push(Provider::Identity);
+        self
+    }
+
     /// Parses an `EncryptionConfiguration`.
     ///
     /// # Errors

@@ -355,7 +355,11 @@ fn new_keyring(ctx: &InitContext) -> cli::Result<Option<Keyring>> {
     if ctx.node_root.stored_keyring().context("reading the encryption keys")?.is_some() {
         return Ok(None);
     }
-    Keyring::generate(settings).map(Some).context("creating an encryption key")
+
+    let keyring = Keyring::generate(settings).context("creating an encryption key")?;
+    // A backup without keys has plain Secrets.
+    let is_restored = ctx.node_root.path("/var/lib/etcd/member").exists();
+    Ok(Some(if is_restored { keyring.with_identity() } else { keyring }))
 }
 
 /// Maps a failure of kubeadm's preflight checks to status 1, and any other failure to an error.

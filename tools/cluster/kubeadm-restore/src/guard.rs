@@ -180,13 +180,15 @@ fn check_versions(node: &Node, metadata: &Metadata) -> Vec<Finding> {
 
 fn check_encryption(node: &Node, metadata: &Metadata) -> Option<Finding> {
     let cluster = &node.platform.cluster;
+    // cluster-up holds a default back until the restored cluster runs.
+    let is_implied = platform::implied_defaults(&node.document).contains(&platform::SafeDefault::Encryption);
     let rule = match (&node.api_server, &metadata.encryption_config) {
         (Some(api), Some(path))
             if api.flag_file(ENCRYPTION_FLAG).is_none() && api.host_path(path).as_ref() != Some(path) =>
         {
             UNMOUNTED_KEYS
         }
-        (None, None) if cluster.encryption.is_some() => UNENCRYPTED,
+        (None, None) if cluster.encryption.is_some() && !is_implied => UNENCRYPTED,
         // A file of the user's own is named by a flag, perhaps in an extra document.
         (None, Some(path))
             if path == ENCRYPTION_CONFIG

@@ -8,7 +8,7 @@
 //!
 //! ```console
 //! $ printf '  elasticsearch: [https://es.lan:9200]\nlogging: {}\n' | cat platform.yaml - >all.yaml
-//! $ node-agents plan --root . --host w1 all.yaml | jq -r .path
+//! $ node-agents plan --root . --host w1 --only logging all.yaml | jq -r .path
 //! /etc/systemd/system/bareplane-logs-journal.service
 //! /etc/systemd/system/bareplane-logs-pods.service
 //! /etc/systemd/system/bareplane-logs-metadata.service

@@ -14,12 +14,23 @@ use crate::step::{Result, Step, Stop, exists, read_file, with_retries};
 /// A list of grants in JSON; null if the API did not answer.
 const GRANTS: &str = "/var/lib/bareplane/access-before-restore";
 
-/// The list of an interrupted restore stays, since the API may have the backup's data by now.
+fn read_grants() -> Result<Option<BTreeSet<String>>> {
+    Ok(serde_json::from_str(&read_file(GRANTS)).invalid(format!("reading {GRANTS}"))?)
+}
+
+/// The list of an interrupted restore can only shrink, since the API may have the backup's data by now.
 pub(crate) fn save(step: &mut Step) -> Result {
-    if !step.is_apply() || exists(GRANTS) {
+    if !step.is_apply() {
         return Ok(());
     }
-    let grants = bindings(step).ok().map(|all| all.iter().flat_map(Binding::grants).collect::<Vec<_>>());
+    let current: Option<BTreeSet<_>> =
+        bindings(step).ok().map(|all| all.iter().flat_map(Binding::grants).collect());
+
+    let grants = match (exists(GRANTS), current) {
+        (false, current) => current,
+        (true, Some(current)) => read_grants()?.map(|earlier| &earlier & &current),
+        (true, None) => return Ok(()),
+    };
     write(GRANTS, &serde_json::to_string(&grants).invalid("printing the grants")?)
 }
 
@@ -28,8 +39,7 @@ pub(crate) fn review(step: &mut Step) -> Result {
     if !exists(GRANTS) {
         return Ok(());
     }
-    let before: Option<BTreeSet<String>> =
-        serde_json::from_str(&read_file(GRANTS)).invalid(format!("reading {GRANTS}"))?;
+    let before = read_grants()?;
     let is_known = |grant: &String| before.as_ref().is_some_and(|grants| grants.contains(grant));
 
     let mut has_findings = false;

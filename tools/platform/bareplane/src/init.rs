@@ -1,5 +1,6 @@
 //! Writes a first document.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -217,15 +218,6 @@ fn warn_of_missing_settings(hosts: &[Host], document: &str) {
             "use --user root, or install sudo",
         );
     }
-    for host in hosts.iter().filter(|host| host.facts.port != host.facts.server_port) {
-        let Facts { port, server_port, .. } = host.facts;
-        cli::warn_with_hint(
-            format!("{} is reached through port {port}, but its sshd listens on {server_port}", host.name),
-            format!(
-                "the firewall needs that port: write `firewall: {{open: [{{port: {server_port}/tcp}}]}}`"
-            ),
-        );
-    }
     for SetupProblem { problem, .. } in platform::setup_problems(document) {
         cli::warn_with_hint(
             format!("{}: {}", problem.path, problem.message),
@@ -338,6 +330,20 @@ fn host_name(destination: &str, facts: &Facts) -> String {
     name.split('.').next().unwrap_or_default().to_lowercase()
 }
 
+/// The firewall knows the port to which ssh connects. Behind a forwarded one, sshd listens on another.
+fn render_firewall(hosts: &[Host]) -> String {
+    let forwarded = hosts.iter().map(|host| &host.facts).filter(|facts| facts.port != facts.server_port);
+    let entries: BTreeSet<_> =
+        forwarded.map(|facts| format!("{{port: {}/tcp}}", facts.server_port)).collect();
+    if entries.is_empty() {
+        return "#firewall:\n#  open: [{port: 9100/tcp, allow: [10.1.0.0/16]}]\n".to_owned();
+    }
+    format!(
+        "firewall:\n  # For sshd, behind the forwarded port.\n  open: [{}]\n",
+        Vec::from_iter(entries).join(", ")
+    )
+}
+
 fn render_platform(
     name: &str,
     hosts: &[Host],
@@ -380,6 +386,7 @@ fn render_platform(
         .replace("@balancing@\n", balancing.as_deref().unwrap_or(site_balancer))
         .replace("@ssh@", &format!("{{{}}}", [&login_entries(first), login_method].concat().join(", ")))
         .replace("@selinux@\n", if has_selinux { selinux } else { "" })
+        .replace("@firewall@\n", &render_firewall(hosts))
         .replace("@hosts@\n", &hosts.iter().map(|host| render_host(host, first)).collect::<String>());
     let problems = platform::parse(&text).err().unwrap_or_default();
     if problems.is_empty() {

@@ -45,8 +45,7 @@ hosts:
 @hosts@
 
 # Each host drops what its roles do not need. To open more:
-#firewall:
-#  open: [{port: 9100/tcp, allow: [10.1.0.0/16]}]
+@firewall@
 
 # The rest is optional.
 

@@ -29,7 +29,10 @@ const PARTS: &Parts<Restore> = &[
     &Phase {
         name: "stop",
         hosts: Hosts::control_planes,
-        work: |run, restore: &Restore, hosts| restore.reach(run, hosts, "stopped"),
+        work: |run, restore: &Restore, hosts| {
+            run.step(&keeper_of_access(run), &Remote::standalone_step("save-access").arg(Verb::Apply))?;
+            restore.reach(run, hosts, "stopped")
+        },
     },
     &Phase {
         name: "start",
@@ -93,17 +96,14 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     let backup = describe_backup(run, &args.from)?;
     let mut restore = Restore::check(run, args)?;
     let is_due = !run.is_plan() && !restore.plan.changes()?.is_empty();
-    let seed = run.selected().control_planes();
-    let seed = seed.named(seed.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
     if is_due {
         run.note_start(vec![format!("restore {backup}")])?;
-        run.step(&seed, &Remote::standalone_step("save-access").arg(Verb::Apply))?;
         run.run_parts(&mut restore, PARTS)?;
     }
     // On a new machine, cluster-up does this once the API runs.
     if is_due || (run.has_remains_of("access") && !run.is_plan()) {
         run.step(
-            &seed.joined(),
+            &keeper_of_access(run).joined(),
             &Remote::standalone_step("review-access").arg(Verb::Apply).tolerating_findings(),
         )?;
     }
@@ -116,6 +116,12 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     run.findings.is_unresolved |= !remaining.is_empty();
     run.report.lines(remaining);
     Ok(())
+}
+
+/// Returns the control plane that holds the list of roles from before the restore.
+fn keeper_of_access(run: &Run) -> Hosts {
+    let planes = run.selected().control_planes();
+    planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name))
 }
 
 /// Says how old the backup is, and returns its name for the history.

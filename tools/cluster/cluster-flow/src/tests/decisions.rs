@@ -297,7 +297,7 @@ fn another_network_plugin_is_installed_once_before_the_verification() {
         lab.run(&(with_cluster_keys("other_cni: {addon: mesh}") + addons), "cluster-up").summary(),
         "0"
     );
-    assert_eq!(lab.ran("install mesh n"), "cp1");
+    assert_eq!(lab.ran("apply install mesh n"), "cp1");
     assert!(["install mesh", "--vip /run", "remove old"].map(|text| lab.position(text)).is_sorted());
 }
 
@@ -395,7 +395,7 @@ fn unfit_machines_are_named_before_any_change() {
     assert_eq!(lab.ran(" apply"), "");
     let lab =
         with_facts(&[("w1", "machine-id 7\nflags\t\t: sse2 pni cx16"), ("w2", "machine-id 7\nfree 900000")]);
-    assert_eq!(lab.up(""), "0, w1 processor, w2 disk, w2 machine-id");
+    assert_eq!(lab.up(""), "1, w1 processor, w2 disk, w2 machine-id");
 }
 
 #[test]

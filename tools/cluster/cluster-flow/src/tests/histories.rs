@@ -227,14 +227,23 @@ impl History {
         outcome
     }
 
-    /// A colleague applies an earlier document.
+    /// An earlier document must not take back what a colleague has applied since. One's own work may go.
     fn apply_stale_copy(&mut self) {
         let stale = self.past[self.draw(self.past.len())].0.clone();
         let [old, new] =
             [&stale, &self.current()].map(|document| platform::parse(&document.to_string()).unwrap());
         self.log.push("a stale copy".into());
-        let plan = self.run(&stale, &format!("{UP} --plan --select role=lb --part hosts"), None).summary();
-        assert_eq!(plan.contains("taken-back"), !platform::changes(&new, &old).is_empty(), "{plan}");
+
+        let colleagues = self.lab.fork();
+        for host in colleagues.site.borrow_mut().cluster.hosts.values_mut() {
+            if let Some(record) = host.files.get_mut(AppliedDocument::PATH) {
+                *record = record.replace(&crate::lock::operator(), "ada@desk");
+            }
+        }
+        let refused =
+            colleagues.run(&stale.to_string(), &format!("{UP} --plan --select role=lb --part hosts"));
+        let summary = refused.summary();
+        assert_eq!(summary.contains("taken-back"), !platform::changes(&new, &old).is_empty(), "{summary}");
         self.apply_whole(&stale);
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster_records::rotation::{CREDENTIALS_FILE, KEYS_FILE};
-use platform::Platform;
+use platform::{Platform, SafeDefault};
 use serde_json::{Value, json};
 
 use super::{change, finding};
@@ -13,6 +13,8 @@ const API_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 pub(super) const CA: &str = "/etc/kubernetes/pki/ca.crt";
 const KEYS: &str = "/etc/kubernetes/pki/encryption.yaml";
 const CREDENTIALS: &str = "/var/lib/bareplane/kubeadm/credentials.json";
+const POD_SECURITY_FLAG: &str =
+    "apiserver--admission-control-config-file=/etc/kubernetes/api-server/pod-security.yaml";
 const ROTATION_PHASES: [&str; 7] = ["", "trust", "pods", "sign", "kubelet", "distrust", "objects"];
 const RESTORE_PHASES: [&str; 5] = ["", "prepared", "stopped", "started", "finished"];
 
@@ -33,6 +35,8 @@ pub(super) struct Host {
     pub(super) kubelet: Option<String>,
     pub(super) api_server: Option<String>,
     pub(super) settings: String,
+    /// The control plane's flags since its creation, as `host.sh state` prints them.
+    pub(super) flags: String,
     pub(super) renewals: usize,
     /// An index of `RESTORE_PHASES`.
     pub(super) restore_phase: usize,
@@ -359,6 +363,9 @@ impl Cluster {
         (host.kubelet, host.settings) = (Some(call.version()), settings);
         (host.identity, host.endpoint) = (call.identity(), endpoints_of(call.platform()).remove(0));
         host.api_server = call.is_control_plane().then(|| call.version());
+        if call.is_control_plane() && SafeDefault::PodSecurity.is_on(call.platform()) {
+            host.flags = POD_SECURITY_FLAG.to_owned();
+        }
         self.write_secrets();
     }
 
@@ -478,7 +485,12 @@ impl Cluster {
         let record = words.iter().find_map(|word| self.addons.get(word.strip_prefix("bareplane-addon-")?));
         let object = match (record, self.addons.get("kafka")) {
             (Some((namespace, _)), _) => json!({"data": {"namespace": namespace}}),
-            (_, Some((_, manifest))) if words.contains(&"kafkanodepool") => node_pool(manifest),
+            (_, Some((_, manifest))) if words.contains(&"kafkanodepool") => {
+                item_of(manifest, "KafkaNodePool")
+            }
+            (_, Some((_, manifest))) if words.windows(2).any(|pair| pair == ["kafka", "main"]) => {
+                item_of(manifest, "Kafka")
+            }
             _ if words.contains(&"metadata.name=kube-root-ca.crt") => {
                 json!({"items": [{"data": {"ca.crt": self.rotations.to_string()}}]})
             }
@@ -559,13 +571,13 @@ pub(super) fn next_keys(wanted: &str, current: &[String]) -> Option<String> {
 }
 
 /// Returns the `KafkaNodePool` of a manifest; null if it has none.
-fn node_pool(manifest: &str) -> Value {
+fn item_of(manifest: &str, kind: &str) -> Value {
     let list: Value = serde_json::from_str(manifest).unwrap_or_default();
     list["items"]
         .as_array()
         .into_iter()
         .flatten()
-        .find(|item| item["kind"] == "KafkaNodePool")
+        .find(|item| item["kind"] == kind)
         .cloned()
         .unwrap_or_default()
 }

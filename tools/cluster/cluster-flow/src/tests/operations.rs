@@ -43,8 +43,8 @@ impl Operation {
         }
         assert_eq!(assert_plan_writes_nothing(&self.lab, &self.document, self.line), 1);
         let step_count = self.finish(&self.lab.fork(), "undisturbed");
-        // The last step is the cleanup.
-        for step in 0..step_count - 1 {
+        // The last steps, the note in the history and the cleanup, follow the result.
+        for step in 0..step_count - 2 {
             self.interrupt(step, SIGKILL);
             if std::env::var_os("SOAK").is_some() || draw(&format!("{} {step}", self.document), SAMPLING) == 0
             {

@@ -187,7 +187,7 @@ impl Site {
         let record = match words {
             ["state", ..] => json!({"record": "node-state", "joined": host.kubelet.is_some(), "uid": 0,
                 "ca": host.files.get(CA).map_or("", String::as_str), "roll": self.journal.is_some(),
-                "sections": sections, "endpoint": host.endpoint,
+                "sections": sections, "endpoint": host.endpoint, "flags": host.flags,
                 "machine": self.machines.get(name).unwrap_or(&own_machine)}),
             ["show", path] => return Response::text(host.files.get(*path).cloned().unwrap_or_default()),
             ["find_step", ..] => json!({"record": "node-step", "is_beside": true, "is_current": true}),

@@ -180,10 +180,10 @@ fn hosts_with_an_older_cluster_verify_keep_their_status() {
 }
 
 #[test]
-fn a_document_without_protections_gets_one_note() {
+fn the_protections_without_a_default_get_one_note() {
     let output = "workloads\texit 0\napplications\texit 0\nredundancy\texit 0\n";
     let report = judge("rollouts", &[("cp1", output)], Vec::new());
     let notes: Vec<_> = report.notes.iter().filter(|note| note.check == "not-hardened").collect();
     assert_eq!((report.status(), notes.len()), (Status::Pass, 1));
-    assert!(["encryption", "audit", "pod_security"].iter().all(|key| notes[0].why.contains(key)));
+    assert!(notes[0].why.ends_with("off: cluster.backup.offsite, hardening"), "{}", notes[0].why);
 }

@@ -58,6 +58,11 @@ fn is_present(run: &Run, applied: Option<&Platform>, default: SafeDefault) -> bo
     has_new_groups || planes.iter().any(|host| host.flag(flag.name) == Some(&flag.value))
 }
 
+/// Whether a set-up that left no record had the defaults: a file of ours is in use that the document does not ask for.
+fn is_built_with_defaults(run: &Run, implied: &[SafeDefault]) -> bool {
+    implied.contains(&SafeDefault::PodSecurity) && is_present(run, None, SafeDefault::PodSecurity)
+}
+
 /// Whether the run has the part and the hosts that the default needs.
 fn can_bring(run: &Run, selection: &Selection, default: SafeDefault) -> bool {
     let has_part = match default {
@@ -104,6 +109,9 @@ pub(super) fn settle(run: &mut Run, selection: &Selection, applied: Option<&Plat
         return Ok(());
     }
     let mut lacking = platform::implied_defaults(&run.document.text);
+    if run.is_running() && applied.is_none() && is_built_with_defaults(run, &lacking) {
+        return Ok(());
+    }
     lacking.retain(|default| !is_present(run, applied, *default));
 
     let mut held = Vec::new();

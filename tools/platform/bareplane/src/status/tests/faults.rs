@@ -12,7 +12,7 @@ use super::*;
 
 const DOCUMENT: &str = r#"
 version: 1
-cluster: {name: lab, kubernetes: "1.36.3", certificate_renewal: {}}
+cluster: {name: lab, kubernetes: "1.36.3"}
 network: {node_cidrs: [10.77.0.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16, vips: [10.77.0.100]}
 load_balancing: {vrid: 51, interface: eth0}
 hosts:
@@ -64,7 +64,7 @@ fn finding(check: &str, status: Status) -> String {
 fn healthy_output(name: &str) -> Vec<String> {
     let units = "haproxy.service keepalived.service zabbix-agent.service bareplane-backup.timer bareplane-checks.timer \
         bareplane-heartbeat.timer bareplane-renewal.timer bareplane-logs-journal.service bareplane-logs-pods.service \
-        bareplane-logs-metadata.service";
+        bareplane-logs-metadata.service bareplane-approver.service";
     let text = match name {
         "units" => return units.split(' ').map(|unit| format!("{unit} active success loaded")).collect(),
         "logs" => return ["lb1", "lb2", "cp1", "w1"].map(|host| json!({"message": host}).to_string()).into(),
