@@ -16,9 +16,9 @@ pub struct AppliedDocument {
     pub serial: u64,
     /// The text of the platform document. An add-on's value that may be secret is `redacted:` and a digest.
     pub document: String,
-    /// The keys of the defaults that the document implies, but that the run left off. Null in a record of release
+    /// The keys of the defaults that the document implies, but that the run left off. Absent in a record of release
     /// 0.3.0, which knew none of them.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_defaults: Option<Vec<String>>,
     /// The text of its lock file; null if it had none.
     pub lock: Option<String>,

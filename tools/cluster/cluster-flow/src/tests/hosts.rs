@@ -470,7 +470,7 @@ impl Cluster {
                 return;
             };
             let fixed = |(namespace, content): &(String, String)| {
-                (namespace.clone(), node_pool(content)["spec"]["replicas"].clone())
+                (namespace.clone(), item_of(content, "KafkaNodePool")["spec"]["replicas"].clone())
             };
             assert!(
                 former.is_none_or(|former| fixed(&former) == fixed(&wanted)),

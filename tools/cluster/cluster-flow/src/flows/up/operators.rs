@@ -5,11 +5,26 @@ use serde_json::Value;
 
 use super::Up;
 use super::impossible::{get, get_json};
+use crate::remote::Remote;
 use crate::run::{Outcome, Run};
 
 /// A release of Strimzi, and the Kafka that it installs by default.
 const DEFAULT_KAFKA: (&str, &str) = ("1.2.0", "4.3.1");
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
+
+/// Whether the API answers that there is no Kafka, or no such kind.
+fn lacks_kafka(run: &mut Run, namespace: &str) -> Outcome<bool> {
+    if !run.is_running() {
+        return Ok(false);
+    }
+    for [kind, name] in [["crd", "kafkas.kafka.strimzi.io"], ["kafka", "main"]] {
+        let query = Remote::kubectl(&["-n", namespace, "get", "--ignore-not-found", kind, name]);
+        if run.try_output(&run.seed(), &query)?.is_some_and(|output| output.trim().is_empty()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
 
 /// Gives a Kafka without a version the one that it runs. Strimzi would upgrade it with each of its own releases.
 pub(super) fn pin_kafka(run: &mut Run, up: &Up, addons: &mut [Addon]) -> Outcome {
@@ -32,7 +47,7 @@ pub(super) fn pin_kafka(run: &mut Run, up: &Up, addons: &mut [Addon]) -> Outcome
         // A Kafka that was installed may only be out of sight, while the API is away.
         let is_new =
             up.applied.platform.as_ref().is_none_or(|former| former.built_in_addon("kafka").is_none());
-        if has_default_operator && is_new {
+        if has_default_operator && (is_new || lacks_kafka(run, namespace)?) {
             addon.version = Some(DEFAULT_KAFKA.1.to_owned());
         }
         return Ok(());
