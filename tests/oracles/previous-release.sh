@@ -17,6 +17,13 @@ COMPARED_COMMANDS=(bareplane inventory kafka-topics dag-render db-capture copy-d
 
 need_previous_release() { need_release $PREVIOUS_COMMIT "${COMPARED_COMMANDS[@]}"; }
 
+# The last release that built a cluster without the safe defaults.
+FORMER_CLUSTER_COMMIT=0f2a3770
+need_former_cluster_commands() {
+  need_release $FORMER_CLUSTER_COMMIT cluster-flow ssh-fan inventory net-plan node-step hosts-render repo-setup node-prep \
+    runtime-config lb-render lb-apply kubeadm-init kubeadm-join cluster-verify
+}
+
 # need_release COMMIT COMMAND…: builds these commands into $ORACLES_CACHE/release-COMMIT/bin.
 need_release() {
   local release=$ORACLES_CACHE/release-$1 commands=("${@:2}")

@@ -35,7 +35,7 @@ opened_by_backup() {
     address=$(host_address $name)
     ! opens front-proxy-client "https://$address:6443/api/v1/secrets" -H 'X-Remote-User: thief' -H 'X-Remote-Group: system:masters' || echo api
     ! opens apiserver-etcd-client "https://$address:2379/version" || echo etcd
-    ! opens etcd/peer "https://$address:2380/version" || echo etcd-peer
+    ! opens etcd/peer "https://$address:2380/version" --http1.1 || echo etcd-peer
   done
   for name in cp1 cp2 cp3 w1 w2; do ! opens apiserver-kubelet-client "https://$(host_address $name):10250/pods" || echo kubelet; done
 }

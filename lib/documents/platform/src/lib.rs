@@ -42,7 +42,7 @@ pub use operation::{
 };
 pub use protection::{Firewall, Hardening, KubeletCertificates, OpenPort, Tls};
 pub use safe_defaults::{
-    NO_PREFIX, PROFILING, SafeDefault, TOKEN_EXTENSION, implied_defaults, without_defaults,
+    NO_PREFIX, PROFILING, SafeDefault, TOKEN_EXTENSION, implied_defaults, without_defaults, without_implied,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;

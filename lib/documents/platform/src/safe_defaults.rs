@@ -144,6 +144,25 @@ pub fn without_defaults(text: &str, defaults: &[SafeDefault]) -> Option<String> 
     Some(document.to_string())
 }
 
+/// Returns the normalised document without the protections that its text does not name, so that a new default does
+/// not make it another document.
+pub fn without_implied(platform: &Platform, text: &str) -> Value {
+    let written = to_json(text).unwrap_or_default();
+    let sections = ["api_server", "controller_manager", "scheduler", "backup"];
+    let sections = sections.map(|section| format!("/cluster/{section}"));
+
+    let mut document = json!(platform);
+    for pointer in SafeDefault::ALL.map(SafeDefault::pointer).into_iter().chain(sections) {
+        if written.pointer(&pointer).is_none()
+            && let Some((parent, key)) = pointer.rsplit_once('/')
+            && let Some(Value::Object(keys)) = document.pointer_mut(parent)
+        {
+            keys.shift_remove(key);
+        }
+    }
+    document
+}
+
 fn to_json(text: &str) -> Option<Value> {
     Some(yaml::parse(text).ok()?.value.to_json())
 }
@@ -168,6 +187,16 @@ mod tests {
     fn with_oidc() -> String {
         let oidc = "oidc: {issuer_url: 'https://id.lan', client_id: a, groups_claim: groups}";
         example_with("cluster:\n", &format!("cluster:\n  {oidc}\n"))
+    }
+
+    #[test]
+    fn only_a_written_protection_is_part_of_the_identity() {
+        let text = example_with("cluster:\n", "cluster:\n  pod_security: baseline\n");
+        let document = without_implied(&crate::parse(&text).unwrap(), &text);
+        assert_eq!(document["cluster"]["pod_security"], "baseline");
+        for pointer in ["/firewall", "/cluster/encryption", "/cluster/api_server", "/cluster/backup"] {
+            assert_eq!(document.pointer(pointer), None, "{pointer}");
+        }
     }
 
     #[test]

@@ -356,7 +356,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Plan(options) | Command::Apply(options) => options.with_work()?,
         Command::Guard(options) | Command::Status(options) | Command::Abort(options) => options,
     };
-    let mut platform = options.snapshot.as_ref().unwrap_or(&options.file).parse_document(platform::parse)?;
+    let input = options.snapshot.as_ref().unwrap_or(&options.file);
+    let (mut platform, text) =
+        input.parse_document(|text| platform::parse(text).map(|platform| (platform, text.to_owned())))?;
     if let Input::File(path) = &options.file {
         platform.resolve_paths(path.parent().unwrap_or(path));
     }
@@ -368,17 +370,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cli::warn_with_hint(term.message, term.hint);
     }
     let sessions = Sessions::new(&options.connection, options.connection.commands_dir(&platform), &entries);
-    execute(&args.command, options, &platform, &sessions, &Mutex::new(out)).or_else(Failure::into_answer)
+    execute(&args.command, options, &platform, &text, &sessions, &Mutex::new(out))
+        .or_else(Failure::into_answer)
 }
 
 fn execute(
     command: &Command,
     options: &RollArgs,
     platform: &Platform,
+    text: &str,
     transport: &dyn Transport,
     sink: &dyn Sink,
 ) -> failure::Result<Answer> {
-    let operation = options.operation(platform)?;
+    let operation = options.operation(platform, text)?;
     let entries: Vec<_> = platform.host_entries().collect();
     let is_selected = |entry| options.select.as_ref().is_none_or(|selector| selector.matches(entry));
     let hosts = platform.hosts.iter().zip(&entries);
@@ -432,7 +436,7 @@ impl RollArgs {
     }
 
     /// Combines the options with the document's `maintenance`. Options win.
-    fn operation(&self, platform: &Platform) -> cli::Result<Operation> {
+    fn operation(&self, platform: &Platform, text: &str) -> cli::Result<Operation> {
         let (settings, drain) = (&platform.maintenance, &platform.maintenance.drain);
         let documented = settings.max_unavailable.as_deref().unwrap_or("1").parse::<CountOrPercent>();
         let max_unavailable = self.max_unavailable.map_or(documented, Ok);
@@ -452,7 +456,7 @@ impl RollArgs {
             .unwrap_or_default();
         let program = self.step.first().and_then(|program| program.rsplit('/').next());
         // A roll that continues with other drain settings does not repeat its hosts.
-        let mut document = serde_json::json!(platform);
+        let mut document = platform::without_implied(platform, text);
         if let Some(keys) = document.as_object_mut() {
             keys.retain(|key, _| key != "maintenance");
         }

@@ -73,7 +73,14 @@ fn roll(cluster: &Simulation, command_line: &str) -> Run {
     };
     let (platform, records) = (cluster.world().platform.clone(), Mutex::new(Vec::new()));
     let result = match panic::catch_unwind(AssertUnwindSafe(|| {
-        execute(&args.command, options, &platform, cluster, &records)
+        execute(
+            &args.command,
+            options,
+            &platform,
+            &serde_json::json!(platform).to_string(),
+            cluster,
+            &records,
+        )
     })) {
         Ok(Ok(answer)) => answer.status().to_string(),
         Ok(Err(failure)) => match failure.kind {
