@@ -26,17 +26,17 @@ need_former_cluster_commands() {
 
 # need_release COMMIT COMMAND…: builds these commands into $ORACLES_CACHE/release-COMMIT/bin.
 need_release() {
-  local release=$ORACLES_CACHE/release-$1 commands=("${@:2}")
-  [ "$(cat "$release/commands" 2>/dev/null)" != "${commands[*]}" ] || return 0
+  local release=$ORACLES_CACHE/release-$1 names=("${@:2}")
+  [ "$(cat "$release/commands" 2>/dev/null)" != "${names[*]}" ] || return 0
   say "building the release $1, once, into $release (minutes)"
   rm -rf "$release" && mkdir -p "$release/bin"
   git -C "$ROOT" archive "$1" | tar -xC "$release" || { say "in a shallow clone, run \`git fetch --unshallow\`" && return 1; }
   # In today's target directory, Cargo would take one release's crates for the other's.
   local target=$release.target
   (cd "$release" && with_real_clock env -u RUSTC_WORKSPACE_WRAPPER CARGO_TARGET_DIR="$target" \
-    cargo build --quiet --locked "${commands[@]/#/--bin=}") || return 1
-  mv "${commands[@]/#/$target/debug/}" "$release/bin" && rm -rf "$target"
-  echo "${commands[*]}" >"$release/commands"
+    cargo build --quiet --locked "${names[@]/#/--bin=}") || return 1
+  mv "${names[@]/#/$target/debug/}" "$release/bin" && rm -rf "$target"
+  echo "${names[*]}" >"$release/commands"
 }
 
 IS_UPGRADED=""
