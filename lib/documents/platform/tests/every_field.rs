@@ -185,7 +185,7 @@ fn invalid_infrastructure() -> Vec<(&'static str, Vec<Value>)> {
 }
 
 fn full_document() -> Value {
-    serde_json::to_value(platform::parse(FULL_YAML).expect("full.yaml is valid")).expect("a platform is JSON")
+    platform::without_implied(&platform::parse(FULL_YAML).expect("full.yaml is valid"), FULL_YAML)
 }
 
 /// Collects the paths of all leaves, lists and list items. The last item represents a list, because a

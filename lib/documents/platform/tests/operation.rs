@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 fn document(settings: &[(&str, Value)]) -> String {
     let mut document = json!({
         "version": 1,
-        "cluster": {"name": "lab", "kubernetes": "1.34.3"},
+        "cluster": {"name": "lab", "kubernetes": "1.34.3", "backup": {"offsite": "off"}},
         "network": {"node_cidrs": ["10.1.0.0/24", "fd01::/64"], "pod_cidr": "10.2.0.0/16", "service_cidr": "10.3.0.0/16"},
         "hosts": [
             {"name": "cp1", "roles": ["control-plane"], "ip": "10.1.0.1"},

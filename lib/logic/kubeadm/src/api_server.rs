@@ -199,9 +199,10 @@ mod tests {
     const EXAMPLE_PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
+    /// Returns the example with these settings, and with no other protection.
     fn platform_with(settings: &str) -> platform::Platform {
-        platform::parse(&EXAMPLE_PLATFORM.replacen("cluster:\n", &format!("cluster:\n  {settings}\n"), 1))
-            .unwrap()
+        let text = EXAMPLE_PLATFORM.replacen("cluster:\n", &format!("cluster:\n  {settings}\n"), 1);
+        platform::parse(&platform::without_defaults(&text, &platform::SafeDefault::ALL).unwrap()).unwrap()
     }
 
     fn api_server(settings: &str, extra: &str) -> Result<Value> {

@@ -13,6 +13,14 @@ const EXAMPLE_PLATFORM: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 const SCHEDULER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
 
+/// The tests write the scheduler's manifest, with the flags that they are about.
+fn example_without_scheduler_flags() -> platform::Platform {
+    let mut platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
+    platform.cluster.scheduler.flags.clear();
+    platform.cluster.kubelet_certificates = None;
+    platform
+}
+
 struct TestNode {
     _dir: tempfile::TempDir,
     root: NodeRoot,
@@ -28,7 +36,7 @@ impl TestNode {
         let node = Self {
             _dir: dir,
             root,
-            platform: platform::parse(EXAMPLE_PLATFORM).unwrap(),
+            platform: example_without_scheduler_flags(),
             options: InitOptions::default(),
         };
         node.write("/var/lib/bareplane/kubeadm/lock", "");

@@ -140,7 +140,8 @@ fn passes_limited_swap_to_the_kubelet() {
     let config_yaml =
         render(&[("cluster:\n", "cluster:\n  swap: limited-swap\n")], &InitOptions::default()).unwrap();
     assert!(
-        config_yaml.contains("failSwapOn: false\nmemorySwap:\n  swapBehavior: LimitedSwap\n"),
+        config_yaml.contains("\nfailSwapOn: false\n")
+            && config_yaml.contains("\nmemorySwap:\n  swapBehavior: LimitedSwap\n"),
         "{config_yaml}"
     );
 }
