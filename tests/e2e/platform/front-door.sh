@@ -31,7 +31,7 @@ expect 0 dag-render pipeline.yaml
 expect 0 ci-render --target jenkins ci.yaml
 echo edited >>ci.yaml
 expect 2 bareplane init ci
-sed '/name: w2/{p;s/w2/w3/;s/\.32/.33/}' platform.yaml | cat - "$ROOT/tests/fixtures/examples/addons.yaml" | expect 0 inventory validate
+sed '/name: "w2"/{p;s/w2/w3/;s/\.32/.33/}' platform.yaml | cat - "$ROOT/tests/fixtures/examples/addons.yaml" | expect 0 inventory validate
 proved "the first documents are valid, and are never replaced"
 
 mkdir -p project/{server,model}

@@ -369,11 +369,11 @@ fn reports_all_invalid_fields_at_once() {
 /// Returns the schema's entry for a path, following references.
 fn schema_entry<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
     fn resolve_ref<'a>(root: &'a Value, entry: &'a Value) -> &'a Value {
-        let ref_variant = entry["anyOf"]
-            .as_array()
-            .and_then(|variants| variants.iter().find(|variant| variant.get("$ref").is_some()));
-        let reference = ref_variant.unwrap_or(entry)["$ref"].as_str();
-        reference.and_then(|name| root.pointer(name.trim_start_matches('#'))).unwrap_or(entry)
+        // The first variant is the section; the others are `off` and null.
+        if let Some(section) = entry["anyOf"].get(0) {
+            return resolve_ref(root, section);
+        }
+        entry["$ref"].as_str().and_then(|name| root.pointer(name.trim_start_matches('#'))).unwrap_or(entry)
     }
     path.split(['.', '[']).try_fold(schema, |entry, step| {
         let entry = resolve_ref(schema, entry);
