@@ -39,7 +39,8 @@ done
 write_document() {
   cat >"$1" <<END
 version: 1
-cluster: {name: lab, kubernetes: "1.36.3", backup: {offsite: off}}
+cluster: {name: lab, kubernetes: "1.36.3", backup: {offsite: off}, certificate_renewal: off, kubelet_certificates: off}
+firewall: off
 network: {domain: $2.example, node_cidrs: [192.0.2.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16, vips: [192.0.2.100]}
 load_balancing: {vrid: 51, interface: eth0, ca_file: /etc/haproxy/api/ca.pem}
 defaults: {commands: $WORK/commands}
@@ -154,6 +155,9 @@ for _ in first second; do
   cmp ca.crt $ca_file || fail "load_balancing.ca_file is not the cluster's CA"
 done
 cp "$ROOT/tests/fixtures/examples/ca.crt" $ca_file
+expect 1 cluster-up --part balancers draft.yaml
+assert_records 'any(.check == "ca-file" and .status == "fail")'
+echo 'accept: [load_balancing.ca_file]' >>draft.yaml
 expect 0 cluster-up --part balancers draft.yaml
 assert_records 'map([.check, .status]) == [["ca-file", "warn"]]'
 cmp "$ROOT/tests/fixtures/examples/ca.crt" $ca_file || fail "the user's own file was replaced"
