@@ -86,6 +86,8 @@ def generate_stage(rng: random.Random, name: str, case: Case, is_reached: bool) 
     stage["run"] = run if rng.random() < 0.5 else "\n".join(run)
     options: dict[str, Any] = {"timeout": rng.choice(["90s", "2h"]), "tries": 2, "approval": True, "image": "alpine:3", "deployment": "staging"}
     stage |= {key: value for key, value in options.items() if rng.random() < 0.25}
+    if "deployment" in stage and not stage.keys() & {"branches", "tags"}:
+        stage["branches"] = "**"
     if "image" in stage and rng.random() < 0.5:
         stage["environment"].pop("TOKEN", None)
         stage["run"] = [command for command in run if "TOKEN" in stage.get("secrets", {}) or "printenv TOKEN" not in command]

@@ -5,7 +5,7 @@
 #   need_ci_site      installs what they need; call it before the namespaces
 #   ci_site_up        starts registry.lan with a login, Docker Hub, git.lan for the directory `git`, Docker, and a web
 #                     server with Debian's packages and Maven's plugins. All have the CA ca.crt
-#   publish_bases     assembles debian:12-slim, maven:3.9-eclipse-temurin-17 and eclipse-temurin:17-jre from
+#   publish_bases     assembles debian:12-slim, maven:3.10-eclipse-temurin-17 and eclipse-temurin:17-jre from
 #                     Debian's packages, and leaves them only on Docker Hub
 #   ci_site_down
 
@@ -59,8 +59,8 @@ publish_bases() {
   derive_image tree debian:12-slim 'echo "deb [trusted=yes] http://127.0.0.1:8002/debian ./" >/etc/apt/sources.list
     cp /ca.crt /usr/local/share/ca-certificates && update-ca-certificates'
   derive_image debian:12-slim eclipse-temurin:17-jre "$install default-jre-headless"
-  derive_image eclipse-temurin:17-jre maven:3.9-eclipse-temurin-17 "$install maven default-jdk-headless rsync
+  derive_image eclipse-temurin:17-jre maven:3.10-eclipse-temurin-17 "$install maven default-jdk-headless rsync
     echo '<settings><mirrors><mirror><id>lan</id><mirrorOf>*</mirrorOf><url>http://127.0.0.1:8002/maven</url></mirror></mirrors></settings>' >/etc/maven/settings.xml"
-  for image in debian:12-slim eclipse-temurin:17-jre maven:3.9-eclipse-temurin-17; do docker push $image; done
+  for image in debian:12-slim eclipse-temurin:17-jre maven:3.10-eclipse-temurin-17; do docker push $image; done
   docker system prune --all --force
 }

@@ -73,8 +73,8 @@ proved "a stage for branches runs for no tag and no merge request"
 
 commit_pipeline <<'END'
 stages:
-  - {name: staging, run: 'echo "staging $(cat "$KUBECONFIG")" >>"$TRACE"', secrets: {KUBECONFIG: {file: kube-test}}, deployment: staging}
-  - {name: production, run: 'echo "production $(cat "$KUBECONFIG")" >>"$TRACE"', secrets: {KUBECONFIG: {file: kube-live}}, deployment: production}
+  - {name: staging, run: 'echo "staging $(cat "$KUBECONFIG")" >>"$TRACE"', secrets: {KUBECONFIG: {file: kube-test}}, deployment: staging, branches: "**"}
+  - {name: production, run: 'echo "production $(cat "$KUBECONFIG")" >>"$TRACE"', secrets: {KUBECONFIG: {file: kube-live}}, deployment: production, branches: "**"}
   - {name: missing, run: echo missing >>"$TRACE", secrets: {KUBECONFIG: {file: kube-other}}}
 END
 for system in jenkins gitlab; do assert_build $system branch:main 1 'production live,staging test'; done
@@ -94,7 +94,7 @@ proved "a failure to the left of && or after ! stops the stage and the pipeline"
 commit_pipeline <<'END'
 stages:
   - {name: use, run: ['text=$(cat "$KEY")', 'echo "$text-secret" >>"$TRACE"'], secrets: {KEY: {file: kube-live}}}
-  - {name: deploy, run: echo deploy >>"$TRACE", deployment: live, approval: true, tries: 2}
+  - {name: deploy, run: echo deploy >>"$TRACE", deployment: live, branches: "**", approval: true, tries: 2}
 END
 BUILD_NUMBER=3 assert_build jenkins branch:main 0 deploy,live-secret
 { grep -qF '$ text=$(cat "$KEY")' "$OUT" && ! grep -q live-secret "$OUT"; } || fail "the log does not show the commands as they are written"

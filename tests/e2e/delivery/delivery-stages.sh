@@ -15,7 +15,7 @@ for command in junit-gate lint-gate rollout-check; do ln -s "$(type -P true)" bi
 cat >bin/image-pipeline <<'END'
 #!/bin/sh
 grep -qx "the operator's" "$4" || { echo "$4 is $(cat "$4")" >&2 && exit 2; }
-echo '{"record": "push", "digest": "sha256:0123"}'
+echo '{"record": "push", "digest": "sha256:'"$(printf %064d 1)"'"}'
 END
 cat >bin/tag-watch <<'END'
 #!/bin/bash
@@ -39,7 +39,7 @@ echo "SOURCES=$WORK/sources IMAGES=images.lan CHARTS=$WORK/charts.git DB=db POLI
 
 # send_event REF COMMIT: runs delivery-stages for a webhook event.
 send_event() { jq -n --arg ref "$1" --arg sha "$2" '{project: "web/mail", $ref, $sha} | map_values(select(. != ""))' | delivery-stages settings; }
-assert_chart_version() { [ "$(git -C charts.git show main:web/mail/values.yaml)" = "image: images.lan/web/mail:$1" ] || fail "the chart does not have $1"; }
+assert_chart_version() { [ "$(git -C charts.git show main:web/mail/values.yaml | cut -d@ -f1)" = "image: images.lan/web/mail:$1" ] || fail "the chart does not have $1"; }
 
 for ref in refs/merge-requests/4/head refs/heads/draft refs/tags/trunk refs/heads/trunk ''; do
   expect 0 send_event "$ref" "$unreviewed"
@@ -101,6 +101,12 @@ expect 1 send_event refs/heads/draft "$unreviewed"
 grep -q '1.0.3 is withdrawn' "reports/$unreviewed/charts.log" || fail "another reason: $(cat "reports/$unreviewed/charts.log")"
 mv plain-settings settings && mv plain-pipeline bin/image-pipeline
 proved "with a public key, a repeated event does not bring back a reverted release"
+
+echo "MAVEN=(sh -c 'env >$WORK/environment') CHARTS_OPTIONS=(--token env:CHARTS_TOKEN)" | cat settings - >secret-settings
+jq -n --arg sha "$unreviewed" '{project: "web/mail", ref: "refs/heads/draft", $sha}' |
+  CHARTS_TOKEN=secret-1 COSIGN_PASSWORD=secret-2 OWN=plain expect 1 delivery-stages secret-settings
+{ grep -q ^OWN=plain environment && ! grep =secret- environment; } || fail "the build gets a secret, or lacks its own variable"
+proved "the build gets no variable that holds a secret of the pipeline"
 
 echo changed >policy
 expect 2 send_event refs/heads/draft "$unreviewed"

@@ -11,7 +11,7 @@ URL=http://127.0.0.1:$PORT
 export TOKEN=sesame-of-the-tests
 
 # receive ARG…: replaces the calling shell with hook-recv.
-receive() { exec hook-recv --spool spool --listen "127.0.0.1:$PORT" --token env:TOKEN "$@"; }
+receive() { exec hook-recv --spool spool --listen "127.0.0.1:$PORT" --token env:TOKEN --allow-ref '*' --allow-merge-request '*' "$@"; }
 start_receiver() {
   (receive "$@") 2>>err.log &
   HOOKS=$!

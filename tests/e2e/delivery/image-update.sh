@@ -35,7 +35,7 @@ expect 1 update --plan
 expect 2 update
 assert_stderr shop/gone
 git -C charts pull -q origin main
-grep -qxF -- "- image: $REGISTRY/shop/api:1.10.0  # runs" charts/api.yaml || fail "api: $(cat charts/api.yaml)"
+grep -qxF -- "- image: $REGISTRY/shop/api:1.10.0@$digest  # runs" charts/api.yaml || fail "api: $(cat charts/api.yaml)"
 { grep -q 'tag: 1.0.1' charts/values.yaml && grep -q "$digest" charts/values.yaml && grep -q 0.1.1 charts/Chart.yaml; } || fail "web: $(cat charts/values.yaml)"
 proved "tags, a digest and the chart's version are updated beside an image that is not in its file"
 

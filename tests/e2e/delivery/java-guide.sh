@@ -54,7 +54,7 @@ jq -n --rawfile key cosign.key --rawfile kubeconfig ci.conf --rawfile logins con
      CHARTS_TOKEN: {values: {production: "charts-secret"}}, KUBECONFIG: file("production"; $kubeconfig)}}' >secrets.json
 # The pipeline must get its secrets from the CI system.
 export -n REGISTRY_PASSWORD KUBECONFIG
-export HELPER_IMAGE=maven:3.9-eclipse-temurin-17 DOCKER_CONFIG=$WORK/no-logins
+export HELPER_IMAGE=maven:3.10-eclipse-temurin-17 DOCKER_CONFIG=$WORK/no-logins
 render() { ci-render --target gitlab --out "$1/.gitlab-ci.yml" "$1/ci.yaml" && ci-render --target jenkins --out "$1/Jenkinsfile" "$1/ci.yaml"; }
 
 create_repository basket

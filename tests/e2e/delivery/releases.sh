@@ -72,7 +72,7 @@ publish 1.4.3 own && publish 1.5.0 own
 update 0 && assert_runs 1.5.0 && assert_runs 1.4.0 basket/values-live.yaml
 expect 0 guide promote && assert_runs 1.5.0 basket/values-live.yaml
 for _ in 1 2; do expect 0 guide rollback && assert_runs 1.4.0 basket/values-live.yaml; done
-expect 2 edit -- helm-bump release --image "$image:1.4.3" $values
+expect 2 edit -- env helm-bump release --image "$image:1.4.3" $values
 assert_stderr --history
 expect 2 edit --history -- helm-bump rollback --image "$image:9.9.9" $values
 proved "the guide's commands promote and roll back by digest, and can be repeated"

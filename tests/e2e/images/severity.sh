@@ -84,10 +84,8 @@ assert_severities pkg:npm/scored@1.0.0 high high high high
 proved "a distribution's rating is read from every field that feeds use, and from every kind of CVSS vector"
 
 assert_severities pkg:npm/unrated@1.0.0 unknown
-gate 0 'max: {critical: 0, high: 0}'
-assert_stderr "unknown severity, to which no limit of the policy applies: 1"
+gate 1 'max: {critical: 0, high: 0}'
 gate 0 'max: {critical: 0, unknown: 1}'
-! grep "unknown severity" "$ERR" || fail "a policy that allows it still warns"
 gate 1 'max: {critical: 0, unknown: 0}'
 proved "an unknown severity does not pass a limit silently"
 

@@ -1,4 +1,4 @@
-//! Fuzzes the release log: a parsed log is written with the same events, and its running release is not withdrawn.
+//! Fuzzes the release log: a parsed log is written with the same events, and its last withdrawal holds.
 #![no_main]
 
 use release_log::{Action, Log, Timeline};
@@ -9,10 +9,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for image in log.images() {
         let events = log.events(image);
         assert_eq!(written.events(image), events);
-        let mut timeline = Timeline::new(image);
-        timeline.read(events);
-        if let Some(last) = events.last().filter(|event| !matches!(event.action, Action::Withdrawn | Action::Superseded)) {
-            assert!(timeline.withdrawal_of(&last.release).is_none());
+        let timeline = Timeline::new(image, &log, Vec::new());
+        if let Some(last) = events.last().filter(|event| event.action == Action::Withdrawn) {
+            assert!(timeline.withdrawal_of(&last.release).is_some());
         }
     }
 });

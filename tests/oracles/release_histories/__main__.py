@@ -7,13 +7,16 @@ A round has every event at least once, in a random order.
 
 import json
 import random
+import subprocess
 import sys
 from collections import Counter
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import site
 from .model import Build, Environment
+from .observer import Observer
 from .site import git, run
 
 STAGING = "values.yaml"
@@ -31,6 +34,7 @@ class Team:
         self.builds: list[Build] = []
         self.publish("1.0.0")
         self.environments = {file: Environment([self.builds[0]]) for file in FILES}
+        self.observers = {file: Observer() for file in FILES}
         # The files whose last commit has added one release, and those with a revert that no log records yet.
         self.revertible: set[str] = set()
         self.unrecorded: set[str] = set()
@@ -72,6 +76,7 @@ class History:
         for team in self.teams:
             for file in FILES[1:]:
                 self.promote_between(team, STAGING, file)
+        self.check()
 
     def write_keys(self) -> None:
         site.KEYS.write_text("".join(f"repositories: {site.REGISTRY}/{team.name}/*\n{''.join(team.public_keys)}" for team in self.teams))
@@ -151,25 +156,66 @@ class History:
 
     def promote_between(self, team: Team, source: str, file: str) -> None:
         target, build = team.environments[file], team.environments[source].running
-        site.helm_bump("promote", "--from", f"{team.name}/{source}", *self.arguments(team, file, ""))
-        if build != target.running:
+        is_held = target.is_withdrawn(build)
+        site.helm_bump("promote", "--from", f"{team.name}/{source}", *self.arguments(team, file, ""), status=int(is_held))
+        if build != target.running and not is_held:
             self.note_commit(team, file, is_revertible=build not in target.builds)
         target.promote(build)
 
     def rollback(self, team: Team) -> None:
+        """Two people roll back the same release at once, and a third does so afterwards."""
         file = self.rng.choice([STAGING, *FILES])
         environment = team.environments[file]
-        name = f":{environment.running.tag}"
-        is_possible = environment.roll_back()
-        options = self.rng.choice([(), ("--history",)])
-        for _ in range(2):
-            site.helm_bump("rollback", *self.arguments(team, file, name), push_options=options, status=0 if is_possible else 2)
-        if is_possible:
-            # A shallow clone cannot record a revert.
-            unrecorded = team.unrecorded & {file} if not options else set()
+        arguments = self.arguments(team, file, f":{environment.running.tag}")
+        target = team.observers[file].last_good_digest(environment.withdrawn | {environment.running.tag})
+        environment.roll_back()
+
+        def roll_back(_: int) -> None:
+            site.helm_bump("rollback", *arguments, push_options=(), status=0 if target else 2)
+
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(roll_back, range(2)))
+        roll_back(0)
+        if target:
+            self.check()
+            assert team.observers[file].seen[-1][1] == target, f"{file} has not returned to {target}"
             self.note_commit(team, file, is_revertible=False)
-            team.unrecorded |= unrecorded
             self.outcomes["rolled back"] += 1
+
+    def rollback_beside_a_request(self, team: Team) -> None:
+        """A request with the next release is open, and never runs."""
+        self.release(team)
+        self.check()
+        staging = team.environments[STAGING]
+        target = team.observers[STAGING].last_good_digest(staging.withdrawn | {staging.running.tag})
+        team.publish(team.next_tag())
+        options = ("--merge-request",)
+        site.helm_bump("release", *self.arguments(team, STAGING, f":{team.builds[-1]}"), push_options=options)
+        site.helm_bump("rollback", *self.arguments(team, STAGING, ""), push_options=options)
+        site.merge_open_request(self.rng.choice(["merge", "squash"]))
+        staging.roll_back()
+        self.check()
+        assert team.observers[STAGING].seen[-1][1] == target, f"{STAGING} has not returned to {target}"
+        self.note_commit(team, STAGING, is_revertible=False)
+        self.deliver(team)
+
+    def old_job(self, team: Team) -> None:
+        staging = team.environments[STAGING]
+        build = Build(*self.rng.choice(team.observers[STAGING].seen))
+        is_held = staging.is_withdrawn(build)
+        if not is_held and build not in staging.builds:
+            return
+        site.helm_bump("release", *self.arguments(team, STAGING, f":{build}"), status=int(is_held))
+        if not is_held and build != staging.running:
+            self.note_commit(team, STAGING, is_revertible=False)
+        staging.promote(build)
+
+    def unrelated_commits(self, _: Team) -> None:
+        tip = git("person", "rev-parse", "HEAD")
+        commits = "".join(site.commit_to_import(f"{tip} {number}", tip if number == 0 else None) for number in range(1000))
+        subprocess.run(["git", "-C", "person", "fast-import", "--quiet"], input=commits, text=True, check=True)
+        git("person", "reset", "-q", "--hard")
+        git("person", "push", "-q", "origin", "main")
 
     def revert(self, team: Team) -> None:
         if not team.revertible:
@@ -243,6 +289,7 @@ class History:
         for team in self.teams:
             for file, environment in team.environments.items():
                 rendered = site.rendered_image(team.name, f"{team.name}/{file}")
+                team.observers[file].note(rendered, environment.withdrawn)
                 assert rendered == f"{team.image}:{environment.running}", f"{team.name}/{file} runs {rendered}, not {environment.running}"
                 assert site.manifest_request("HEAD", team.image, environment.running.digest), f"{rendered} is gone"
 
@@ -262,6 +309,7 @@ def main(seed: int, rounds: int) -> None:
     frequent: list[Callable[[Team], None]] = [history.release, history.second_run, history.deliver, history.promote, history.rollback, history.revert, history.merge]
     rare: list[Callable[[Team], None]] = [history.release_to_protected_branch, history.release_with_the_other_teams_key, history.allow]
     rare += [history.squash_history, history.collect_garbage, history.change_key]
+    rare += [history.rollback_beside_a_request, history.old_job, history.unrelated_commits]
     for _ in range(rounds):
         events = [(event, team) for event in frequent for team in history.teams] + [(event, history.rng.choice(history.teams)) for event in rare]
         history.rng.shuffle(events)

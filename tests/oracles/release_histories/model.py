@@ -31,7 +31,8 @@ class Environment:
             self.builds.append(build)
 
     def promote(self, build: Build) -> None:
-        self.withdrawn -= set(build)
+        if self.is_withdrawn(build):
+            return
         if build not in self.builds:
             self.builds.append(build)
         while self.running != build:

@@ -67,6 +67,12 @@ def helm_bump(*args: str, push_options: tuple[str, ...] = ("--history",), status
     return run(*push, "--", "helm-bump", *args, status=status)
 
 
+def commit_to_import(text: str, parent: str | None) -> str:
+    """Returns the input of git fast-import for a commit that changes only a file of notes."""
+    header = f"commit refs/heads/main\ncommitter person <person@lan> {int(time.time())} +0000\ndata 5\nNotes\n"
+    return header + (f"from {parent}\n" if parent else "") + f"M 100644 inline notes\ndata {len(text)}\n{text}\n"
+
+
 def new_key(name: str) -> str:
     """Writes NAME.key, and returns its public key."""
     run("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", f"{name}.key")

@@ -113,6 +113,14 @@ impl RegistryArgs {
             || env::var_os("DOCKER_AUTH_CONFIG").is_some_and(|value| !value.is_empty())
     }
 
+    /// Returns the passwords of `--login`.
+    ///
+    /// # Errors
+    /// Fails if a file or variable cannot be read.
+    pub fn passwords(&self) -> Result<Vec<String>> {
+        self.login.iter().map(|login| read_secret(&login.password)).collect()
+    }
+
     /// Builds the connection settings for registries: credentials, mirrors, proxy, TLS, timeouts and retries.
     ///
     /// # Errors

@@ -15,6 +15,8 @@ pub struct Class {
     pub java_version: u16,
     /// The classes that it extends, calls or creates, such as `java/lang/Object`.
     pub references: BTreeSet<String>,
+    /// Its superclass and its interfaces, which are loaded with it.
+    pub supertypes: Vec<String>,
 }
 
 impl Class {
@@ -36,7 +38,7 @@ fn parse(bytes: &[u8]) -> Option<Class> {
     let _minor_version = take_number(rest)?;
     let java_version = take_number(rest)?.saturating_sub(MAJOR_VERSION_OFFSET);
     let count = u32::from(take_number(rest)?);
-    let (mut texts, mut name_indexes) = (BTreeMap::new(), Vec::new());
+    let (mut texts, mut name_indexes) = (BTreeMap::new(), BTreeMap::new());
     let mut index = 1;
     while index < count {
         let tag = *rest.split_off_first()?;
@@ -45,7 +47,7 @@ fn parse(bytes: &[u8]) -> Option<Class> {
                 let length = usize::from(take_number(rest)?);
                 texts.insert(index, rest.split_off(..length)?);
             }
-            7 => name_indexes.push(u32::from(take_number(rest)?)),
+            7 => drop(name_indexes.insert(index, u32::from(take_number(rest)?))),
             8 | 16 | 19 | 20 => *rest = rest.get(2..)?,
             15 => *rest = rest.get(3..)?,
             3 | 4 | 9..=12 | 17 | 18 => *rest = rest.get(4..)?,
@@ -55,12 +57,25 @@ fn parse(bytes: &[u8]) -> Option<Class> {
         // A long or a double takes two entries.
         index += if matches!(tag, 5 | 6) { 2 } else { 1 };
     }
-    let names = name_indexes
-        .iter()
-        .filter_map(|index| texts.get(index))
-        .map(|name| String::from_utf8_lossy(name).into_owned());
+
+    let name_at =
+        |index: u32| Some(String::from_utf8_lossy(texts.get(name_indexes.get(&index)?)?).into_owned());
     // The name of an array type starts with a bracket.
-    Some(Class { java_version, references: names.filter(|name| !name.starts_with('[')).collect() })
+    let references = name_indexes.keys().copied().filter_map(name_at).filter(|name| !name.starts_with('['));
+
+    let supertypes =
+        supertype_indexes(rest).unwrap_or_default().into_iter().map(u32::from).filter_map(name_at);
+    Some(Class { java_version, references: references.collect(), supertypes: supertypes.collect() })
+}
+
+/// Reads the part that follows the constant pool.
+fn supertype_indexes(rest: &mut &[u8]) -> Option<Vec<u16>> {
+    let (_access_flags, _own_class) = (take_number(rest)?, take_number(rest)?);
+    let mut indexes = vec![take_number(rest)?];
+    for _ in 0..take_number(rest)? {
+        indexes.push(take_number(rest)?);
+    }
+    Some(indexes)
 }
 
 #[cfg(test)]
@@ -70,11 +85,16 @@ mod tests {
     #[test]
     fn reads_the_classes_after_a_constant_of_two_entries() {
         let bytes =
-            b"\xca\xfe\xba\xbe\0\0\0\x3d\0\x07\x0512345678\x07\0\x04\x01\0\x03a/B\x07\0\x06\x01\0\x02[I";
+            b"\xca\xfe\xba\xbe\0\0\0\x3d\0\x07\x0512345678\x07\0\x04\x01\0\x03a/B\x07\0\x06\x01\0\x02[I\0\x21\0\x05\0\x03\0\0";
         assert_eq!(
             Class::parse(bytes),
-            Ok(Class { java_version: 17, references: ["a/B".to_owned()].into() })
+            Ok(Class {
+                java_version: 17,
+                references: ["a/B".to_owned()].into(),
+                supertypes: vec!["a/B".to_owned()]
+            })
         );
-        assert!((0..bytes.len()).all(|length| Class::parse(&bytes[..length]).is_err()));
+        let pool_end = bytes.len() - 8;
+        assert!((0..pool_end).all(|length| Class::parse(&bytes[..length]).is_err()));
     }
 }

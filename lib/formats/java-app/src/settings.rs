@@ -21,18 +21,21 @@ pub type Variables = BTreeMap<String, String>;
 pub struct Settings {
     values: Variables,
     environment: Variables,
+    unreadable_files: Vec<String>,
 }
 
 impl Settings {
     /// Reads the settings. `read` returns the text of a resource, such as `application.yml`.
     pub fn read(read: impl Fn(&str) -> Option<String>, environment: &Variables) -> Self {
-        let documents = read_documents(&read, "application");
-        let mut settings = Self { values: Variables::new(), environment: environment.clone() };
+        let mut settings = Self { environment: environment.clone(), ..Self::default() };
+        let documents = read_documents(&read, "application", &mut settings.unreadable_files);
         settings.add(&documents, None);
         let profiles = settings.get("spring.profiles.active").unwrap_or_else(|| "default".to_owned());
         for profile in profiles.split(',').map(str::trim) {
             settings.add(&documents, Some(profile));
-            settings.add(&read_documents(&read, &format!("application-{profile}")), None);
+            let own =
+                read_documents(&read, &format!("application-{profile}"), &mut settings.unreadable_files);
+            settings.add(&own, None);
         }
         settings
     }
@@ -48,6 +51,11 @@ impl Settings {
                 self.values.extend(document.clone());
             }
         }
+    }
+
+    /// Returns the names of the files that could not be parsed, whose settings are therefore missing.
+    pub fn unreadable_files(&self) -> &[String] {
+        &self.unreadable_files
     }
 
     /// Returns the keys of the files.
@@ -119,17 +127,24 @@ impl Settings {
 }
 
 /// Returns the documents of all files of a name, the weakest first.
-fn read_documents(read: &impl Fn(&str) -> Option<String>, name: &str) -> Vec<Variables> {
+fn read_documents(
+    read: &impl Fn(&str) -> Option<String>,
+    name: &str,
+    unreadable_files: &mut Vec<String>,
+) -> Vec<Variables> {
     let mut documents = Vec::new();
     for directory in ["", "config/"] {
         for extension in ["yaml", "yml", "properties"] {
-            let Some(text) = read(&format!("{directory}{name}.{extension}")) else { continue };
+            let file_name = format!("{directory}{name}.{extension}");
+            let Some(text) = read(&file_name) else { continue };
             let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-            documents.extend(if extension == "properties" {
-                parse_properties(&text)
+            if extension == "properties" {
+                documents.extend(parse_properties(&text));
+            } else if let Some(parsed) = parse_yaml(&text) {
+                documents.extend(parsed);
             } else {
-                parse_yaml(&text)
-            });
+                unreadable_files.push(file_name);
+            }
         }
     }
     documents
@@ -151,16 +166,16 @@ fn parse_properties(text: &str) -> Vec<Variables> {
     text.replace("\\\n", "").split("\n#---\n").map(parse_document).collect()
 }
 
-fn parse_yaml(text: &str) -> Vec<Variables> {
-    // Maven replaces `@name@` in a source file, which is no YAML before that.
-    let text = text.replace(": @", ": _@");
-    let Ok(stream) = Stream::parse(&text) else { return Vec::new() };
+fn parse_yaml(text: &str) -> Option<Vec<Variables>> {
+    // Maven replaces `@name@` in a source file. Before that, a value that starts with it is no YAML.
+    let text = text.replace(" @", " _@").replace("[@", "[_@").replace(",@", ",_@");
+    let stream = Stream::parse(&text).ok()?;
     let to_variables = |root| {
         let mut variables = Variables::new();
         flatten(root, "", &mut variables);
         variables
     };
-    stream.documents.iter().map(|document| to_variables(&document.root)).collect()
+    Some(stream.documents.iter().map(|document| to_variables(&document.root)).collect())
 }
 
 fn flatten(node: &Node, key: &str, variables: &mut Variables) {
@@ -197,6 +212,14 @@ mod tests {
         assert_eq!(port(&files, &[("SPRING_PROFILES_ACTIVE", "eu")]), Some(82));
         assert_eq!(port(&files, &[("SPRING_PROFILES_ACTIVE", "eu,us")]), Some(83));
         assert_eq!(port(&files, &[("SERVER_PORT", "84")]), Some(84));
+    }
+
+    #[test]
+    fn a_placeholder_of_maven_hides_nothing_and_a_broken_file_is_named() {
+        let text = "server: {port: 81}\nname:   @name@\nlist:\n  - @stage@\nflow: [@a@,@b@]\n";
+        assert_eq!(port(&[("application.yml", text)], &[]), Some(81));
+        let read = |name: &str| (name == "application.yml").then(|| "a: [".to_owned());
+        assert_eq!(Settings::read(read, &Variables::new()).unreadable_files(), ["application.yml"]);
     }
 
     #[test]

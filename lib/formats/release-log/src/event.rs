@@ -68,7 +68,7 @@ pub enum Action {
     Withdrawn,
     /// A person has lifted a withdrawal.
     Allowed,
-    /// A later release has replaced this one in a merge request, so it has never run.
+    /// A later release has replaced this one in a merge request or a clone, so it has never run.
     Superseded,
 }
 

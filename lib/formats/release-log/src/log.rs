@@ -97,9 +97,25 @@ impl Log {
         self.events.get(image).map_or(&[], Vec::as_slice)
     }
 
-    /// Replaces the events of an image.
-    pub fn set_events(&mut self, image: &str, events: &[Event]) {
-        self.events.insert(image.to_owned(), events.to_vec());
+    /// Returns the names that an image has had: those that differ from it in the registry at most.
+    pub fn names_of_repository(&self, image: &str) -> impl Iterator<Item = &str> {
+        fn path_of(name: &str) -> &str {
+            name.split_once('/').map_or(name, |(_, path)| path)
+        }
+        self.images().filter(move |other| path_of(other) == path_of(image))
+    }
+
+    /// Returns the events of an image under all of its names; those of the given name come last.
+    pub fn events_of_repository(&self, image: &str) -> Vec<Event> {
+        let former = self.names_of_repository(image).filter(|name| *name != image);
+        former.flat_map(|name| self.events(name)).chain(self.events(image)).cloned().collect()
+    }
+
+    /// Adds events after those of their image.
+    pub fn append(&mut self, events: &[Event]) {
+        for event in events {
+            self.events.entry(event.image.clone()).or_default().push(event.clone());
+        }
     }
 }
 

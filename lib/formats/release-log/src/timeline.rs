@@ -1,21 +1,21 @@
-//! Replays the events of one image in one environment.
+//! Joins what an environment has run with what its log withdraws.
 
 use std::collections::HashSet;
 
-use crate::{Action, Event, Release};
+use crate::{Action, Event, Log, Release};
 
-/// A release that was put into effect.
+/// A release that the environment has run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployment {
     /// The release.
     pub release: Release,
     /// The time at which it was put into effect, if it is known.
     pub time: Option<String>,
-    /// Whether its tag moves from one version to the next, as `stable` does.
-    pub has_moving_tag: bool,
+    /// The commit that put it into effect, if it is known.
+    pub commit: Option<String>,
 }
 
-/// A version or a build that must not be deployed automatically.
+/// A version or a build that must not be deployed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Withdrawal {
     /// The tag alone for all builds of a version, or else one build.
@@ -35,39 +35,66 @@ impl Withdrawal {
     pub fn covers_tag_of(&self, release: &Release) -> bool {
         self.name.digest.is_none() && self.name.tag == release.tag
     }
+
+    /// Whether a person who gives this tag or digest means it.
+    pub fn is_meant_by(&self, name: &Release) -> bool {
+        self.covers(name) || self.name.is_named(name)
+    }
 }
 
-/// The events of one image, and the state that they lead to.
+/// A move back to an earlier release.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Return {
+    /// The position of the deployment that moved back.
+    pub index: usize,
+    /// The names of the later releases, which it withdraws.
+    pub left: Vec<Release>,
+}
+
+/// The releases of one image in one environment.
 #[derive(Clone, Debug)]
 pub struct Timeline {
     image: String,
+    /// The log's events, and after them those of [`Self::record`].
     events: Vec<Event>,
-    /// All events that were taken, including those that changed nothing.
-    seen: HashSet<Event>,
-    standing: Vec<Deployment>,
+    logged_count: usize,
+    ran: Vec<Deployment>,
+    moving_tags: HashSet<Option<String>>,
     withdrawals: Vec<Withdrawal>,
 }
 
 impl Timeline {
-    /// Creates the empty timeline of an image.
-    pub fn new(image: &str) -> Self {
-        Self {
+    /// Takes the withdrawals from a log. `ran` has the deployments, the oldest first.
+    pub fn new(image: &str, log: &Log, ran: Vec<Deployment>) -> Self {
+        let events = log.events_of_repository(image);
+        let followed = events.iter().filter(|event| event.action == Action::Followed);
+        let mut timeline = Self {
             image: image.to_owned(),
-            events: Vec::new(),
-            seen: HashSet::new(),
-            standing: Vec::new(),
+            moving_tags: followed.map(|event| event.release.tag.clone()).collect(),
+            logged_count: events.len(),
+            events: events.clone(),
+            ran,
             withdrawals: Vec::new(),
+        };
+        for event in &events {
+            timeline.apply(event.action, &event.release);
         }
+        timeline
     }
 
-    /// Returns the events, the oldest first.
-    pub fn events(&self) -> &[Event] {
-        &self.events
+    /// Returns the deployments, the running one last.
+    pub fn ran(&self) -> &[Deployment] {
+        &self.ran
     }
 
-    /// Returns the releases that are not withdrawn, the running one last.
-    pub fn standing(&self) -> &[Deployment] {
-        &self.standing
+    /// Returns the events that the log lacks.
+    pub fn new_events(&self) -> &[Event] {
+        &self.events[self.logged_count..]
+    }
+
+    /// Whether any event names this release.
+    pub fn mentions(&self, release: &Release) -> bool {
+        self.events.iter().any(|event| event.release == *release)
     }
 
     /// Returns the withdrawals that are in force.
@@ -80,152 +107,139 @@ impl Timeline {
         self.withdrawals.iter().find(|withdrawal| withdrawal.covers(release))
     }
 
-    /// Takes those events of one version of the log that no earlier version had. Events that the version lacks stay,
-    /// since `git revert` removes the line of a release together with the release.
-    pub fn read(&mut self, events: &[Event]) {
-        // A log that has the known events, and older ones before them, was written with more of the history.
-        if events.iter().position(|event| self.seen.contains(event)).is_some_and(|index| index > 0) {
-            let seen = std::mem::take(&mut self.seen);
-            *self = Self::new(&self.image);
-            self.read(events);
-            self.seen.extend(seen);
-            return;
-        }
-        let new_events: Vec<_> = events.iter().filter(|event| !self.seen.contains(event)).cloned().collect();
-        for event in new_events {
-            self.record(event.action, &event.release, event.time.as_deref());
-        }
+    /// Whether the release's tag moves from one version to the next, as `stable` does.
+    pub fn has_moving_tag(&self, release: &Release) -> bool {
+        !release.has_version_tag() || self.moving_tags.contains(&release.tag)
     }
 
-    /// Records an event. If a person returns to a release that stands, the later ones are withdrawn.
+    /// Adds an event, unless it withdraws what is withdrawn.
     pub fn record(&mut self, action: Action, release: &Release, time: Option<&str>) {
-        if matches!(action, Action::Set | Action::Promoted | Action::Restored | Action::Found) {
-            self.withdraw_after(release, time);
-        }
-        let event = Event {
-            time: time.map(str::to_owned),
-            action,
-            image: self.image.clone(),
-            release: release.clone(),
-        };
-        let is_news = match action {
-            Action::Withdrawn => self.withdraw(release),
-            Action::Allowed => {
-                self.withdrawals.retain(|withdrawal| !withdrawal.covers(release));
-                true
-            }
-            Action::Superseded => {
-                self.standing.retain(|standing| standing.release != *release);
-                true
-            }
-            _ => self.deploy(&event),
-        };
-        self.seen.insert(event.clone());
-        if is_news {
-            self.events.push(event);
+        if self.apply(action, release) {
+            self.events.push(Event {
+                time: time.map(str::to_owned),
+                action,
+                image: self.image.clone(),
+                release: release.clone(),
+            });
         }
     }
 
-    /// Records the release that a file has, unless it is the running one already.
-    pub fn observe(&mut self, action: Action, release: &Release, time: Option<&str>) {
-        if !self.is_running(release) {
-            self.record(action, release, time);
+    /// Records a withdrawal that was made when the log was `earlier`, unless a person has allowed the release since.
+    pub fn recover(&mut self, name: &Release, earlier: &Log, time: Option<&str>) {
+        let (withdrawal, earlier) = (self.withdrawal_for(name), earlier.events_of_repository(&self.image));
+        let lifts = |event: &Event| {
+            event.action == Action::Allowed && withdrawal.covers(&event.release) && !earlier.contains(event)
+        };
+        if !self.events.iter().any(lifts) {
+            self.record(Action::Withdrawn, name, time);
         }
     }
 
-    /// Returns the releases to roll back to, the latest first: all earlier builds, or only those of other versions.
-    pub fn earlier(&self, includes_same_version: bool) -> Vec<&Deployment> {
-        let Some((running, earlier)) = self.standing.split_last() else { return Vec::new() };
-        let is_running_version = |other: &&Deployment| other.release.tag == running.release.tag;
+    /// Returns each move back to an earlier release among the deployments.
+    pub fn returns(&self) -> Vec<Return> {
+        self.returns_among(self.ran.iter().map(|deployment| &deployment.release))
+    }
+
+    /// Returns the names of the releases that a move to this one withdraws.
+    pub fn left_by(&self, release: &Release) -> Vec<Release> {
+        let releases = self.ran.iter().map(|deployment| &deployment.release).chain([release]);
+        let last = self.returns_among(releases).pop();
+        last.filter(|last| last.index == self.ran.len()).map_or_default(|last| last.left)
+    }
+
+    /// Returns the releases to roll back to, the latest first: all other builds, or only those of other versions.
+    pub fn earlier(&self, includes_same_version: bool) -> Vec<&Release> {
+        let mut releases = self.ran.iter().rev().map(|deployment| &deployment.release);
+        let Some(running) = releases.next() else { return Vec::new() };
         let mut left_builds = vec![running];
-        if !includes_same_version && !running.has_moving_tag {
-            left_builds.extend(earlier.iter().filter(is_running_version));
+        if !includes_same_version && !self.has_moving_tag(running) {
+            left_builds.extend(releases.clone().filter(|other| other.tag == running.tag));
         }
+
         // Another tag may name the same image.
-        let is_left = |other: &Deployment| {
-            left_builds.iter().any(|left| {
-                *left == other || left.release.digest.is_some() && left.release.digest == other.release.digest
-            })
+        let is_left = |other: &Release| {
+            left_builds
+                .iter()
+                .any(|left| *left == other || left.digest.is_some() && left.digest == other.digest)
         };
-        earlier.iter().rev().filter(|other| !is_left(other)).collect()
+        let mut listed = HashSet::new();
+        releases
+            .filter(|other| !is_left(other) && self.withdrawal_of(other).is_none() && listed.insert(*other))
+            .collect()
     }
 
-    fn is_running(&self, release: &Release) -> bool {
-        self.standing
-            .last()
-            .is_some_and(|running| running.release.tag == release.tag && running.release.is_named(release))
-    }
+    fn returns_among<'a>(&self, releases: impl Iterator<Item = &'a Release>) -> Vec<Return> {
+        let mut standing: Vec<&Release> = Vec::new();
+        let mut tags = HashSet::new();
+        let mut returns = Vec::new();
+        for (index, release) in releases.enumerate() {
+            let is_known_tag = !tags.insert(&release.tag);
+            let position = is_known_tag.then(|| standing.iter().rposition(|other| other.is_same(release)));
+            let Some(position) = position.flatten() else {
+                standing.push(release);
+                continue;
+            };
 
-    fn position(&self, release: &Release) -> Option<usize> {
-        self.standing.iter().rposition(|standing| standing.release.is_same(release))
-    }
-
-    /// Withdraws the releases after this one: a whole version, unless its tag moves or an earlier build of it stays.
-    fn withdraw_after(&mut self, release: &Release, time: Option<&str>) {
-        let Some(index) = self.position(release) else { return };
-        let (kept, later) = self.standing.split_at(index + 1);
-        let to_name = |deployment: &Deployment| {
-            let has_kept_build = kept.iter().any(|kept| kept.release.tag == deployment.release.tag);
-            if deployment.has_moving_tag || has_kept_build {
-                deployment.release.clone()
-            } else {
-                Release { tag: deployment.release.tag.clone(), digest: None }
-            }
-        };
-        let names: Vec<_> = later.iter().map(to_name).collect();
-        for name in names {
-            self.record(Action::Withdrawn, &name, time);
+            let later = standing.split_off(position + 1);
+            // A whole version goes, unless its tag moves or an earlier build of it stays.
+            let to_name = |left: &Release| {
+                let is_one_build =
+                    self.has_moving_tag(left) || standing.iter().any(|kept| kept.tag == left.tag);
+                if is_one_build { left.clone() } else { Release { tag: left.tag.clone(), digest: None } }
+            };
+            returns.push(Return { index, left: later.into_iter().map(to_name).collect() });
         }
+        returns
     }
 
-    /// Returns false if the release was withdrawn already.
-    fn withdraw(&mut self, name: &Release) -> bool {
-        if self.withdrawals.iter().any(|withdrawal| withdrawal.name == *name) {
-            return false;
+    /// Returns false if the event changes nothing. Only `Allowed` ends a withdrawal.
+    fn apply(&mut self, action: Action, release: &Release) -> bool {
+        match action {
+            Action::Withdrawn if self.withdrawals.iter().any(|other| other.name == *release) => return false,
+            Action::Withdrawn => self.withdrawals.push(self.withdrawal_for(release)),
+            Action::Allowed => self.withdrawals.retain(|withdrawal| !withdrawal.covers(release)),
+            _ => {}
         }
-        let builds = self.standing.extract_if(.., |standing| standing.release.is_named(name));
-        let mut digests: Vec<_> = builds.filter_map(|build| build.release.digest).collect();
-        if digests.is_empty() {
-            digests.extend(name.digest.clone());
-        }
-        self.withdrawals.push(Withdrawal { name: name.clone(), digests });
         true
     }
 
-    /// Returns false if the event only repeats which release runs.
-    fn deploy(&mut self, event: &Event) -> bool {
-        let release = &event.release;
-        self.withdrawals.retain(|withdrawal| !withdrawal.covers(release));
-        if event.action == Action::Found && self.is_running(release) {
-            return false;
-        }
-        let has_moving_tag = event.action == Action::Followed
-            || !release.has_version_tag()
-            || self.standing.iter().any(|other| other.has_moving_tag && other.release.tag == release.tag);
-        let earlier = self.position(release).map(|index| self.standing.remove(index));
-        let digest = release.digest.clone().or_else(|| earlier?.release.digest);
-        let release = Release { tag: release.tag.clone(), digest };
-        self.standing.push(Deployment { release, time: event.time.clone(), has_moving_tag });
-        true
+    /// An image that an earlier version has too is not withdrawn by its digest.
+    fn withdrawal_for(&self, name: &Release) -> Withdrawal {
+        let ran = self.ran.iter().map(|deployment| &deployment.release);
+        let known = ran.chain(self.events.iter().map(|event| &event.release));
+        let is_of_earlier_version = |digest: &String| {
+            let first = known.clone().find(|other| other.digest.as_ref() == Some(digest));
+            first.is_some_and(|first| first.tag != name.tag)
+        };
+
+        let builds = known.clone().filter(|other| other.is_named(name));
+        let mut digests: Vec<_> = builds.filter_map(|build| build.digest.clone()).collect();
+        digests.retain(|digest| !is_of_earlier_version(digest));
+        digests.extend(name.digest.clone());
+        Withdrawal { name: name.clone(), digests }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Action::{Allowed, Followed, Found, Released, Set, Withdrawn};
+
+    const IMAGE: &str = "r.lan/a";
 
     fn release(text: &str) -> Release {
         let (tag, digest) = text.split_once('@').map_or((text, None), |(tag, digest)| (tag, Some(digest)));
-        Release { tag: Some(tag.to_owned()), digest: digest.map(str::to_owned) }
+        Release { tag: Some(tag.to_owned()), digest: digest.map(|digest| format!("sha256:{digest}")) }
     }
 
-    fn replay(events: &[(Action, &str)]) -> Timeline {
-        let mut timeline = Timeline::new("r.lan/a");
-        for (second, (action, name)) in events.iter().enumerate() {
-            timeline.record(*action, &release(name), Some(&format!("2026-01-01T00:00:{second:02}Z")));
-        }
-        timeline
+    fn log(lines: &[&str]) -> Log {
+        let lines =
+            lines.iter().enumerate().map(|(second, line)| format!("2026-01-01T00:00:{second:02}Z {line}\n"));
+        Log::parse(&lines.collect::<String>()).unwrap()
+    }
+
+    fn timeline(ran: &str, lines: &[&str]) -> Timeline {
+        let ran = ran.split(' ').map(|name| Deployment { release: release(name), time: None, commit: None });
+        Timeline::new(IMAGE, &log(lines), ran.collect())
     }
 
     fn is_withdrawn(timeline: &Timeline, name: &str) -> bool {
@@ -233,81 +247,51 @@ mod tests {
     }
 
     #[test]
-    fn a_return_withdraws_every_build_and_alias_of_the_later_version() {
-        let timeline = replay(&[(Released, "1@a"), (Released, "2@b"), (Released, "2@c"), (Found, "1@a")]);
-        assert!(["2@b", "2@c", "2@new", "2", "3@b"].iter().all(|name| is_withdrawn(&timeline, name)));
+    fn a_withdrawn_version_covers_every_build_and_alias() {
+        let timeline = timeline("1@a 2@b 2@c 1@a", &["withdrawn r.lan/a:2"]);
+        assert!(["2@b", "2@c", "2@f", "2", "3@b"].iter().all(|name| is_withdrawn(&timeline, name)));
         assert!(!is_withdrawn(&timeline, "3@d") && !is_withdrawn(&timeline, "1@e"));
     }
 
     #[test]
-    fn a_return_within_a_version_or_a_moving_tag_withdraws_one_build() {
-        for events in [
-            [(Released, "0@z"), (Released, "2@a"), (Released, "2@b"), (Set, "2@a")],
-            [(Released, "1@a"), (Released, "1@z"), (Followed, "2@b"), (Set, "1@a")],
-        ] {
-            let timeline = replay(&events);
-            assert!(is_withdrawn(&timeline, "2@b") && !is_withdrawn(&timeline, "2@c"), "{events:?}");
+    fn a_return_leaves_a_version_or_one_build() {
+        assert_eq!(timeline("1@a 2@b 3@c", &[]).left_by(&release("1@a")), [release("2"), release("3")]);
+        assert_eq!(timeline("1@a 2@b 2@c", &[]).left_by(&release("2@b")), [release("2@c")]);
+        assert_eq!(timeline("stable@a stable@b", &[]).left_by(&release("stable@a")), [release("stable@b")]);
+        assert_eq!(timeline("1@a 2@b", &[]).left_by(&release("3@c")), []);
+        assert_eq!(timeline("1@a 2@b 1@a", &[]).returns(), [Return { index: 2, left: vec![release("2")] }]);
+    }
+
+    #[test]
+    fn only_allow_ends_a_withdrawal() {
+        for (action, is_in_force) in [("set", true), ("found", true), ("released", true), ("allowed", false)]
+        {
+            let timeline = timeline("1@a 2@b", &["withdrawn r.lan/a:2", &format!("{action} r.lan/a:2")]);
+            assert_eq!(is_withdrawn(&timeline, "2@b"), is_in_force, "{action}");
         }
     }
 
     #[test]
-    fn automation_withdraws_nothing() {
-        let timeline = replay(&[
-            (Followed, "stable@a"),
-            (Followed, "stable@b"),
-            (Followed, "stable@a"),
-            (Released, "stable@b"),
-        ]);
-        assert_eq!(timeline.withdrawals(), []);
+    fn a_withdrawal_outlasts_a_new_registry() {
+        let timeline = timeline("1@a", &["withdrawn old.lan:5000/a:2", "withdrawn r.lan/b:3"]);
+        assert!(is_withdrawn(&timeline, "2@b") && !is_withdrawn(&timeline, "3@c"));
     }
 
     #[test]
-    fn a_withdrawal_ends_when_a_person_allows_or_deploys_the_release() {
-        for action in [Allowed, Set] {
-            let timeline = replay(&[(Released, "1@a"), (Released, "2@b"), (Set, "1@a"), (action, "2@b")]);
-            assert_eq!(timeline.withdrawals(), []);
+    fn a_lost_withdrawal_is_recovered_unless_it_was_allowed_later() {
+        let allowed = ["allowed r.lan/a:2"];
+        for (earlier, is_recovered) in [(&allowed[..], true), (&[], false)] {
+            let mut timeline = timeline("1@a 2@b 1@a", &allowed);
+            timeline.recover(&release("2"), &log(earlier), None);
+            assert_eq!(is_withdrawn(&timeline, "2@b"), is_recovered);
         }
     }
 
     #[test]
-    fn earlier_releases_leave_out_withdrawn_ones_and_rebuilds() {
-        let timeline = replay(&[
-            (Released, "1@a"),
-            (Released, "2@b"),
-            (Withdrawn, "2"),
-            (Released, "2.9@c"),
-            (Released, "3@c"),
-            (Released, "3@d"),
-        ]);
-        let names =
-            |same| timeline.earlier(same).iter().map(|found| found.release.to_string()).collect::<Vec<_>>();
-        assert_eq!(names(false), ["1@a"]);
-        assert_eq!(names(true), ["3@c", "2.9@c", "1@a"]);
-    }
-
-    #[test]
-    fn a_log_that_starts_before_the_known_events_keeps_its_order() {
-        let timeline = replay(&[(Found, "1"), (Found, "2"), (Found, "3"), (Released, "4")]);
-        let mut copy = Timeline::new("r.lan/a");
-        copy.read(&timeline.events()[1..3]);
-        copy.read(timeline.events());
-        assert_eq!(copy.standing(), timeline.standing());
-    }
-
-    #[test]
-    fn its_own_events_lead_to_the_same_state_however_often_they_are_read() {
-        let timeline = replay(&[
-            (Found, "1"),
-            (Released, "1@a"),
-            (Released, "2@b"),
-            (Found, "1@a"),
-            (Allowed, "2"),
-            (Set, "3@c"),
-        ]);
-        let mut copy = Timeline::new("r.lan/a");
-        copy.read(&timeline.events()[..4]);
-        copy.read(&timeline.events()[..2]);
-        copy.read(timeline.events());
-        assert_eq!((copy.events(), copy.standing()), (timeline.events(), timeline.standing()));
+    fn earlier_releases_have_run_and_are_not_withdrawn() {
+        let timeline =
+            timeline("1@a 2@b 2.9@c 3@c 3@d", &["withdrawn r.lan/a:2", "released r.lan/a:2.5@sha256:e"]);
+        assert_eq!(timeline.earlier(false), [&release("1@a")]);
+        assert_eq!(timeline.earlier(true), [&release("3@c"), &release("2.9@c"), &release("1@a")]);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A line `repositories: PATTERN…` limits the keys after it, up to the next such line. A key before the first one is
 //! trusted for all repositories, so a plain key file is valid too. [`parse`] returns each [`TrustedKey`].
+//! A line `unsigned: PATTERN…` declares repositories whose images nobody signs.
 
 use fault::{Fault, FaultKind};
 use x509::PublicKey;
@@ -24,6 +25,9 @@ pub enum Error {
     /// A line that limits keys is malformed. Ignoring it would trust them for everything.
     #[error("line {0}: expected `repositories:` and patterns such as registry.lan/shop/*, without a tag")]
     Scope(usize),
+    /// A line that declares repositories unsigned is malformed.
+    #[error("line {0}: expected `unsigned:` and patterns such as registry.lan/mirror/*, without a tag")]
+    Unsigned(usize),
 }
 
 impl Fault for Error {
@@ -34,7 +38,7 @@ impl Fault for Error {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Key(error) => error.hint(),
-            Self::Scope(_) => None,
+            Self::Scope(_) | Self::Unsigned(_) => None,
         }
     }
 }
@@ -52,14 +56,7 @@ impl TrustedKey {
 /// # Errors
 /// Fails if there is no public key, or a line `repositories:` is malformed or has no key after it.
 pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
-    // This drops a byte order mark and the zeros of UTF-16, and turns a no-break space into a space.
-    let to_ascii = |byte: &u8| match byte {
-        1..=0x7f => Some(char::from(*byte)),
-        0xa0 => Some(' '),
-        _ => None,
-    };
-    let text: String = content.iter().filter_map(to_ascii).collect();
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let text = to_text(content);
     let mut sections = vec![(Vec::new(), String::new())];
     let mut is_in_block = false;
     for (index, line) in text.split('\n').enumerate() {
@@ -75,7 +72,8 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
             section.extend([if is_scope { block_end } else { line }, "\n"]);
         }
         if is_scope {
-            sections.push((parse_scope(rest).ok_or(Error::Scope(index + 1))?, String::new()));
+            sections
+                .push((parse_patterns(rest, "repositories").ok_or(Error::Scope(index + 1))?, String::new()));
         }
     }
     if sections.len() == 1 {
@@ -90,12 +88,38 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
     Ok(keys)
 }
 
+/// Whether a line `unsigned:` names a repository, such as `registry.lan/mirror/redis`.
+///
+/// # Errors
+/// Fails if such a line is malformed.
+pub fn is_declared_unsigned(content: &[u8], repository: &str) -> Result<bool, Error> {
+    let mut is_declared = false;
+    for (index, line) in to_text(content).lines().enumerate() {
+        if line.trim().to_ascii_lowercase().starts_with("unsigned:") {
+            let patterns = parse_patterns(line, "unsigned").ok_or(Error::Unsigned(index + 1))?;
+            is_declared |= patterns.iter().any(|pattern| values::wildcard::matches(pattern, repository));
+        }
+    }
+    Ok(is_declared)
+}
+
+/// Drops a byte order mark and the zeros of UTF-16, and turns a no-break space into a space.
+fn to_text(content: &[u8]) -> String {
+    let to_ascii = |byte: &u8| match byte {
+        1..=0x7f => Some(char::from(*byte)),
+        0xa0 => Some(' '),
+        _ => None,
+    };
+    let text: String = content.iter().filter_map(to_ascii).collect();
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
 fn keys_of(content: &[u8], repositories: &[String]) -> Result<Vec<TrustedKey>, Error> {
     let keys = PublicKey::parse_all(content)?.into_iter();
     Ok(keys.map(|key| TrustedKey { key, repositories: repositories.to_vec() }).collect())
 }
 
-fn parse_scope(line: &str) -> Option<Vec<String>> {
+fn parse_patterns(line: &str, keyword: &str) -> Option<Vec<String>> {
     let (name, list) = line.split('#').next()?.split_once(':')?;
     let words = list.split([' ', '\t', ',']).filter(|word| !word.is_empty());
     let patterns: Vec<_> = words.map(|word| word.trim_matches(['"', '\'']).to_owned()).collect();
@@ -103,7 +127,7 @@ fn parse_scope(line: &str) -> Option<Vec<String>> {
         pattern == "*"
             || pattern.split_once('/').is_some_and(|(_, path)| !path.is_empty() && !path.contains([':', '@']))
     };
-    let is_known = name.trim().eq_ignore_ascii_case("repositories");
+    let is_known = name.trim().eq_ignore_ascii_case(keyword);
     (is_known && !patterns.is_empty() && patterns.iter().all(is_valid)).then_some(patterns)
 }
 
@@ -135,6 +159,15 @@ mod tests {
         for content in [text.as_bytes(), windows.as_bytes(), &utf16] {
             assert_eq!(trust(content, "r.lan/a"), [true, false]);
         }
+    }
+
+    #[test]
+    fn only_a_named_repository_is_unsigned() {
+        let text = format!("unsigned: r.lan/mirror/* # Redis\nrepositories: r.lan/shop/*\n{KEY}");
+        assert!(is_declared_unsigned(text.as_bytes(), "r.lan/mirror/redis").unwrap());
+        assert!(!is_declared_unsigned(text.as_bytes(), "r.lan/shop/api").unwrap());
+        assert_eq!(trust(text.as_bytes(), "r.lan/shop/api"), [true]);
+        assert!(is_declared_unsigned(b"unsigned: r.lan/a:1", "r.lan/a").is_err());
     }
 
     #[test]

@@ -135,19 +135,19 @@ pub(crate) fn install(step: &Step, rules: &str) -> Result {
     write(LISTING, &step.read(&LIST)?)
 }
 
-/// Returns the ports on which programs listen, and which the firewall closes, each with its program.
-fn closed_ports(step: &Step, firewall: &HostFirewall) -> Vec<(PortRange, String)> {
+/// Returns the ports on which programs listen, apart from the open ones, each with its program.
+fn closed_ports(step: &Step, is_open: impl Fn(PortRange) -> bool) -> Vec<(PortRange, String)> {
     let sockets = step.read(&["ss", "-Hlntup"]).unwrap_or_else(|error| {
         cli::warn(format!("the ports that the firewall closes are not checked: {error}"));
         String::new()
     });
-    let closed = sockets.lines().filter_map(parse_socket).filter(|(port, _)| !firewall.is_open(*port));
+    let closed = sockets.lines().filter_map(parse_socket).filter(|(port, _)| !is_open(*port));
     closed.map(|(port, program)| (port, program.to_owned())).collect()
 }
 
 /// Leaves UDP out, since most such sockets are those of clients.
 fn report_closed_services(step: &mut Step, firewall: &HostFirewall) -> Result {
-    let services = closed_ports(step, firewall).into_iter().filter(|(port, _)| !port.is_udp);
+    let services = closed_ports(step, |port| port.is_udp || firewall.has_rule_for(port)).into_iter();
     for (port, program) in
         services.map(|(port, program)| (port.to_string(), program)).collect::<BTreeSet<_>>()
     {
@@ -160,7 +160,7 @@ fn report_closed_services(step: &mut Step, firewall: &HostFirewall) -> Result {
 }
 
 fn warn_of_closed_ports(step: &mut Step, firewall: &HostFirewall) -> Result {
-    let closed = closed_ports(step, firewall);
+    let closed = closed_ports(step, |port| firewall.is_open(port));
     let closed: BTreeSet<_> = closed.iter().map(|(port, program)| format!("{port} ({program})")).collect();
     if closed.is_empty() {
         return Ok(());

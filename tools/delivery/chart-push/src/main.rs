@@ -89,6 +89,7 @@ mod temp_clone;
 mod transport;
 
 use std::ffi::OsString;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -114,7 +115,7 @@ struct Args {
     /// Dry run: show the changes, push nothing
     #[arg(long)]
     plan: bool,
-    /// Fetch the whole history of the branch, for a command that reads it
+    /// Fetch the whole history of the branch, for a command that reads it; helm-bump always gets it
     #[arg(long)]
     history: bool,
     /// Number of tries if others are faster or the server does not answer
@@ -141,6 +142,13 @@ struct Args {
     /// Command that makes the edit, with its arguments
     #[arg(required = true, last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
+}
+
+impl Args {
+    /// helm-bump finds in the history what has run, and what a revert has withdrawn.
+    fn needs_history(&self) -> bool {
+        self.history || self.command.first().is_some_and(|program| Path::new(program).ends_with("helm-bump"))
+    }
 }
 
 fn main() -> ExitCode {

@@ -233,7 +233,7 @@ impl Pusher<'_> {
     }
 
     fn fetch(&self) -> Result<StartPoint, FailureReason> {
-        let history = if self.args.history { History::Full } else { History::Tip };
+        let history = if self.args.needs_history() { History::Full } else { History::Tip };
         if let Some(requests) = &self.merge_requests {
             return source_branch::choose_start_point(
                 &self.git,

@@ -123,7 +123,16 @@ impl StageParser {
         let branches = keys.optional_or("branches", Vec::new(), parse_ref_patterns);
         let tags = keys.optional_or("tags", Vec::new(), parse_ref_patterns);
         let needs_approval = keys.optional_or("approval", false, Field::boolean);
-        let deployment = keys.optional("deployment", parse_deployment);
+        let deployment = keys.optional("deployment", |field| {
+            let name = parse_deployment(field)?;
+            if branches.is_empty() && tags.is_empty() {
+                field.report_with_hint(
+                    "every branch would be deployed",
+                    "add `branches: main`, or `branches: \"**\"` if you mean that",
+                );
+            }
+            Some(name)
+        });
         let secret_scope = keys.optional("secret_scope", |field| {
             if deployment.is_some() {
                 field.report("the scope of a deployment's secrets is its `deployment`");
@@ -415,7 +424,8 @@ mod tests {
             ("{name: a, run: x, image: alpine, user: 0 --privileged}", "expected USER"),
             ("{name: a, run: x, image: alpine, services: {my_db: redis}}", "host name"),
             ("{name: a, run: x, deployment: $X}", "name of an environment"),
-            ("{name: a, run: x, deployment: live, secret_scope: b}", "is its `deployment`"),
+            ("{name: a, run: x, deployment: live}", "every branch"),
+            ("{name: a, run: x, deployment: live, branches: main, secret_scope: b}", "is its `deployment`"),
             ("{name: a, run: x, secrets: {A: {login: a}, A_USER: b}}", "two secrets set A_USER"),
         ] {
             let messages = errors(&format!("stages: [{stages}]"));

@@ -56,7 +56,7 @@ mod tests {
         for (stage, has_lock, has_milestone) in [
             ("{name: a, run: x, deployment: live, branches: main}", false, false),
             ("{name: a, run: x, deployment: live, tags: v*}", true, false),
-            ("{name: a, run: x, deployment: live}", true, false),
+            ("{name: a, run: x, deployment: live, branches: '**'}", true, false),
             ("{name: a, run: x, deployment: live, branches: main, approval: true}", true, true),
             (
                 "{name: a, parallel: [{name: b, run: x, deployment: live, branches: main, approval: true}]}",

@@ -50,7 +50,7 @@
 //! - `branches`, `tags`: where the stage runs [default: everywhere]. `*` matches anything but a slash, `**`
 //!   anything; case matters. `branches` never matches a tag or a merge request, whatever its name or target.
 //! - `approval`: if `true`, the stage and all later ones wait until a person starts it.
-//! - `deployment`: the environment that the stage deploys to, such as `production`.
+//! - `deployment`: the environment that the stage deploys to, such as `production`. It needs `branches` or `tags`.
 //! - `secret_scope`: in GitLab, the environment scope of the secrets of a stage that deploys nothing, such as `signing`.
 //!
 //! ```yaml
@@ -59,7 +59,7 @@
 //!   - name: checks
 //!     parallel:
 //!       - name: test
-//!         image: maven:3.9-eclipse-temurin-21
+//!         image: maven:3.10-eclipse-temurin-25
 //!         services: {db: {image: "postgres:17", environment: {POSTGRES_PASSWORD: test}}}
 //!         run: mvn -B -Dmaven.repo.local=.m2 verify
 //!         cache: .m2

@@ -1,21 +1,21 @@
-//! Releases, promotes, rolls back and allows the releases of one environment, and records each in its log.
+//! Chooses the release that an environment gets by a release, a promotion, a rollback or an edit.
 
 use std::path::Path;
-use std::time::SystemTime;
 
 use cli::{Answer, Context, Error, Input, Out};
 use oci::{Digest, Reference};
-use release_log::{Action, Release, Timeline};
+use release_log::{Action, Release};
 
+use crate::change::{self, Change, now};
 use crate::chart::ChartEdits;
-use crate::file::{self, EditedFile};
+use crate::file::EditedFile;
 use crate::helm::{Helm, Overrides, RenderMode};
 use crate::history::History;
 use crate::log_file::{self, LogFile};
 use crate::plan::{self, ValueEdits};
 use crate::published::{Presence, Published};
 use crate::rendering::image_name;
-use crate::{ChartArgs, ReleaseArgs, environments, image, releases};
+use crate::{ChartArgs, ReleaseArgs, environments, releases};
 
 /// A version that stands in for the chart's default while another file is edited.
 const MASK_TAG: &str = "0.0.1";
@@ -29,50 +29,37 @@ pub(crate) struct Environment<'a> {
     file: EditedFile,
     helm: Helm,
     history: History,
-}
-
-fn now() -> String {
-    cli::rfc3339(SystemTime::now()).to_string()
+    change: Change,
 }
 
 impl<'a> Environment<'a> {
-    /// Reads the file and its history. Unless `needs_git` is set, a history that Git cannot read is only a warning.
-    pub(crate) fn open(args: &'a ReleaseArgs, needs_git: bool) -> cli::Result<Self> {
+    pub(crate) fn open(args: &'a ReleaseArgs) -> cli::Result<Self> {
         let image = args.image.parse().context("reading --image")?;
+        let change = Change::begin(&args.files)?;
         let file = EditedFile::read(&Input::File(args.files[0].clone()))?;
         let helm = args.chart.helm(RenderMode::Auto)?;
-        let history = match History::read(&file, &args.chart, &helm, &image) {
-            Err(error) if !needs_git => {
-                let history = History::read_without_git(&file, &helm, &image)?;
-                image::warn(&error);
-                history
-            }
-            history => history?,
-        };
-        Ok(Self { args, image, named: releases::named_release(&args.image), file, helm, history })
+        let history = History::read(&file, &args.chart, &helm, &image)?;
+        Ok(Self { args, image, named: releases::named_release(&args.image), file, helm, history, change })
     }
 
-    /// Deploys the release of `--image` for a pipeline or the updater, unless it is withdrawn.
+    /// Deploys the release of `--image` for a pipeline or the updater.
     pub(crate) fn release(self, has_moving_tag: bool, out: &mut Out) -> cli::Result {
         crate::arguments::parse_image(&self.args.image)
             .map_err(|reason| Error::invalid("reading --image", reason))?;
         self.history.require_complete(&self.file)?;
-        if let Some(withdrawal) = self.history.timeline.withdrawal_of(&self.named) {
-            let name = withdrawal.name.reference(&image_name(&self.image));
-            cli::warn_with_hint(
-                format!("{}: {name} is withdrawn, and is not released", self.file.name),
-                format!("to allow it again: helm-bump allow --image {name} {}", self.file.name),
-            );
+        if change::is_refused(&self.file, &self.image, &self.history, &self.named) {
             return Ok(Answer::No);
         }
+
         let published = self.args.verify.connect(&self.file, &self.image, true)?;
-        let release = self.named.clone();
-        self.deploy(
-            if has_moving_tag { Action::Followed } else { Action::Released },
-            &release,
-            &published,
-            out,
-        )
+        // Pinning the tag that runs would restart its pods for nothing.
+        let release = if self.history.in_file.as_ref() == Some(&self.named) {
+            self.named.clone()
+        } else {
+            releases::requested_release(&published.pin(&releases::reference(&self.image, &self.named)?)?)
+        };
+        let action = if has_moving_tag { Action::Followed } else { Action::Released };
+        self.deploy(action, &release, &published, out)
     }
 
     /// Deploys the release that another environment's file pins.
@@ -99,42 +86,42 @@ impl<'a> Environment<'a> {
             .events(&image_name(&self.image))
             .iter()
             .any(|event| event.action == Action::Followed && event.release.tag == release.tag);
-        let is_return =
-            self.history.timeline.standing().iter().any(|earlier| earlier.release.is_same(&release));
+        self.history.refuse_shallow_clone()?;
+        if change::is_refused(&self.file, &self.image, &self.history, &release) {
+            return Ok(Answer::No);
+        }
+
         let published = self.args.verify.connect(&self.file, &self.image, false)?;
+        if self.history.in_file.as_ref() != Some(&release) {
+            published.require(&releases::reference(&self.image, &release)?)?;
+        }
         self.deploy(
-            if has_moving_tag && !is_return { Action::Followed } else { Action::Promoted },
+            if has_moving_tag { Action::Followed } else { Action::Promoted },
             &release,
             &published,
             out,
         )
     }
 
-    /// Withdraws the running release, and returns to the one before it.
+    /// Withdraws the running release, and returns to the last one that ran and is not withdrawn.
     pub(crate) fn roll_back(mut self, out: &mut Out) -> cli::Result {
         let context = format!("rolling back {}", self.args.image);
-        let running = releases::release_of(&releases::running(&self.file, &self.helm, &self.image)?);
-        if !running.is_named(&self.named) {
-            let mut withdrawals = self.history.timeline.withdrawals().iter();
-            if withdrawals
-                .any(|withdrawal| withdrawal.covers(&self.named) || withdrawal.name.is_named(&self.named))
-            {
-                cli::info(format!("{} is already rolled back", self.args.image));
-                return Ok(Answer::Yes);
-            }
-            if !self.history.was_logged {
-                self.history.require_complete(&self.file)?;
-            }
+        releases::running(&self.file, &self.helm, &self.image)?;
+        self.history.refuse_shallow_clone()?;
+        let Some(running) = self.history.running().cloned() else {
             return Err(Error::invalid(
                 context,
-                format!("{} has {}", self.file.name, releases::reference(&self.image, &running)?),
+                format!("the deployed {} has no release of it", self.file.name),
             ));
+        };
+        if !running.is_named(&self.named) {
+            return self.withdraw_former(&running, &context, out);
         }
+
         let timeline = &self.history.timeline;
         let has_only_rebuilds = self.named.tag.is_none() && timeline.earlier(false).is_empty();
-        let is_one_build = self.named.digest.is_some()
-            || has_only_rebuilds
-            || timeline.standing().last().is_some_and(|last| last.has_moving_tag);
+        let is_one_build =
+            self.named.digest.is_some() || has_only_rebuilds || timeline.has_moving_tag(&running);
         let published = self.args.verify.connect(&self.file, &self.image, false)?;
         let target = self.rollback_target(is_one_build, &published, &context)?;
         if target.digest.is_none() {
@@ -143,14 +130,30 @@ impl<'a> Environment<'a> {
                 releases::reference(&self.image, &target)?
             ));
         }
-        if !is_one_build {
-            self.history.timeline.record(
-                Action::Withdrawn,
-                &Release { digest: None, ..running },
-                Some(&now()),
-            );
-        }
+
+        let name = if is_one_build { running } else { Release { digest: None, ..running } };
+        self.history.timeline.record(Action::Withdrawn, &name, Some(&now()));
         self.deploy(Action::Restored, &target, &published, out)
+    }
+
+    /// Withdraws a release that no longer runs, so that no rollback returns to it.
+    fn withdraw_former(mut self, running: &Release, context: &str, out: &mut Out) -> cli::Result {
+        let timeline = &mut self.history.timeline;
+        if timeline.withdrawals().iter().any(|withdrawal| withdrawal.is_meant_by(&self.named)) {
+            cli::info(format!("{} is already rolled back", self.args.image));
+            return Ok(Answer::Yes);
+        }
+
+        let runs = format!("{} has {}", self.file.name, releases::reference(&self.image, running)?);
+        let mut releases = timeline.ran().iter().map(|deployment| &deployment.release);
+        let Some(former) = releases.rfind(|release| release.is_named(&self.named)) else {
+            return Err(Error::invalid(context, runs));
+        };
+        let name = Release { tag: former.tag.clone(), digest: self.named.digest.clone() };
+        timeline.record(Action::Withdrawn, &name, Some(&now()));
+        cli::info(format!("{} is withdrawn; {runs}, which stays", self.args.image));
+        self.change.record(&self.file, &self.history)?;
+        self.change.write(&[], false, out)
     }
 
     /// Returns the latest build of the previous version that the registry still has. It never goes back further.
@@ -171,21 +174,21 @@ impl<'a> Environment<'a> {
                 error
             });
         };
-        let builds = earlier.iter().take_while(|build| {
-            *build == previous || !previous.has_moving_tag && build.release.tag == previous.release.tag
-        });
+        let has_moving_tag = self.history.timeline.has_moving_tag(previous);
+        let builds = earlier
+            .iter()
+            .take_while(|build| *build == previous || !has_moving_tag && build.tag == previous.tag);
         for build in builds {
-            let image = releases::reference(&self.image, &build.release)?;
+            let image = releases::reference(&self.image, build)?;
             if published.find(&image)? != Presence::Missing {
-                return Ok(build.release.clone());
+                return Ok((*build).clone());
             }
             cli::warn(format!("the registry does not have {image}"));
         }
-        Err(Error::invalid(
-            context,
-            format!("the registry does not have the previous release, {}", previous.release),
-        )
-        .hint("`helm-bump status` lists the older ones that exist; set one with `helm-bump apply --image`"))
+        Err(Error::invalid(context, format!("the registry does not have the previous release, {previous}"))
+            .hint(
+                "`helm-bump status` lists the older ones that exist; set one with `helm-bump apply --image`",
+            ))
     }
 
     fn deploy(
@@ -206,39 +209,20 @@ impl<'a> Environment<'a> {
             ChartEdits { app_version: self.args.app_version.as_deref(), bump: self.args.bump },
             masked_helm.as_ref().unwrap_or(&self.helm),
         )?;
-        let is_changed = files.iter().any(|file| file.is_changed() && !file.is_chart);
-        if is_changed {
+        if files.iter().any(|file| file.is_changed() && !file.is_chart) {
             environments::check_others(&files, &self.helm, &image)?;
-            // The search for a rollback's target has checked it.
-            if action != Action::Restored {
-                if published.find(&image)? == Presence::Missing {
-                    return Err(Error::invalid(format!("checking {image}"), "the registry does not have it"));
-                }
-                // The release that is replaced is the target of a rollback, and may be older than its log.
-                if let Some(replaced) = &self.history.running {
-                    published.retain(&releases::reference(&self.image, replaced)?);
-                }
+            if !self.change.deploy(&self.file, &self.image, &mut self.history, action, release)? {
+                return Ok(Answer::No);
+            }
+            // The release that is replaced is the target of a rollback, and may be older than its log.
+            if let Some(replaced) = self.history.running().filter(|_| action != Action::Restored) {
+                published.retain(&releases::reference(&self.image, replaced)?);
             }
             published.retain(&image);
-            record(&mut self.history.timeline, action, release, &self.file)?;
+        } else if self.history.is_logged || action == Action::Restored {
+            self.change.record(&self.file, &self.history)?;
         }
-        let has_log = log_file::can_have_log(&self.file) && (is_changed || self.has_unrecorded_withdrawal());
-        let mut log_file = self.history.log_file;
-        log_file.log.set_events(&image_name(&image), self.history.timeline.events());
-        write(
-            &files,
-            if has_log { std::slice::from_ref(&log_file) } else { &[] },
-            self.args.bump.is_some(),
-            out,
-        )
-    }
-
-    /// Whether only Git's history shows a withdrawal, although the environment has a log.
-    fn has_unrecorded_withdrawal(&self) -> bool {
-        let recorded = self.history.log_file.timeline(&image_name(&self.image));
-        let is_recorded = |name: &Release| recorded.withdrawals().iter().any(|other| other.name == *name);
-        self.history.was_logged
-            && !self.history.timeline.withdrawals().iter().all(|withdrawal| is_recorded(&withdrawal.name))
+        self.change.write(&files, self.args.bump.is_some(), out)
     }
 
     /// If the chart's defaults have the release's tag or digest, returns a renderer whose defaults have another version.
@@ -287,79 +271,50 @@ fn set_image(
     plan::edit_files(files, &edits, chart_edits, helm)
 }
 
-/// Records a deployment, and reports the withdrawals that it lifts.
-fn record(timeline: &mut Timeline, action: Action, release: &Release, file: &EditedFile) -> cli::Result<()> {
-    if action != Action::Restored
-        && let Some(proposed) = log_file::open_proposal(file, timeline)?
-    {
-        timeline.record(Action::Superseded, &proposed, Some(&now()));
-    }
-    if let Some(withdrawal) = timeline.withdrawal_of(release) {
-        cli::warn(format!("{}: {} was withdrawn, and is deployed again", file.name, withdrawal.name));
-    }
-    timeline.record(action, release, Some(&now()));
-    Ok(())
-}
-
-/// Returns the logs of the files whose release `--image` changes, with these changes.
+/// Records the releases that an edit changes: those of `--image`, and those of a file's log, which `--set` may change.
+/// Returns false if one of them is withdrawn.
 pub(crate) fn record_edits(
+    change: &mut Change,
     files: &[EditedFile],
+    chart: &ChartArgs,
     helm: &Helm,
-    images: &[Reference],
-) -> cli::Result<Vec<LogFile>> {
+    named: &[Reference],
+) -> cli::Result<bool> {
     let edits: Overrides =
         files.iter().filter_map(|file| Some((file.path.clone()?, file.edited_text.clone()))).collect();
-    let mut logs = Vec::new();
-    for file in files.iter().filter(|file| {
-        file.is_changed() && !file.is_chart && !images.is_empty() && log_file::can_have_log(file)
-    }) {
+    for file in
+        files.iter().filter(|file| file.is_changed() && !file.is_chart && log_file::can_have_log(file))
+    {
+        let log = LogFile::read(file)?.log;
+        let logged = log.images().filter(|name| !named.iter().any(|image| image_name(image) == *name));
+        let logged: Vec<Reference> = logged.filter_map(|name| name.parse().ok()).collect();
+
         let original = EditedFile::new(file.name.clone(), file.path.clone(), &file.original_text);
-        let mut log_file = LogFile::read(file)?;
-        let unchanged_log = log_file.log.clone();
-        for image in images {
+        for image in named.iter().chain(&logged) {
             let before = releases::unique_release(&original, helm, &Overrides::new(), image)?;
             let after = releases::unique_release(file, helm, &edits, image)?;
-            let Some(after) = after.filter(|after| {
-                Some(after) != before.as_ref() && after.is_named(&releases::requested_release(image))
-            }) else {
-                continue;
-            };
-            let mut timeline = log_file.timeline(&image_name(image));
-            if let Some(before) = &before {
-                timeline.observe(Action::Found, before, None);
+            let Some(after) = after.filter(|after| Some(after) != before.as_ref()) else { continue };
+            let mut history = History::read(&original, chart, helm, image)?;
+            if !change.deploy(file, image, &mut history, Action::Set, &after)? {
+                return Ok(false);
             }
-            record(&mut timeline, Action::Set, &after, file)?;
-            log_file.log.set_events(&image_name(image), timeline.events());
-        }
-        if log_file.log != unchanged_log {
-            logs.push(log_file);
         }
     }
-    Ok(logs)
-}
-
-/// Writes and reports the changed files. The logs come last: a release that a killed run has not recorded is found in
-/// the file, whereas a recorded one that the file lacks would look reverted.
-pub(crate) fn write(files: &[EditedFile], logs: &[LogFile], is_bump: bool, out: &mut Out) -> cli::Result {
-    file::write_all(files, is_bump)?;
-    logs.iter().try_for_each(LogFile::write)?;
-    files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
-    logs.iter().try_for_each(|log| log.report(out))?;
-    Ok(Answer::Yes)
+    Ok(true)
 }
 
 /// Lifts the withdrawal of a release.
 pub(crate) fn allow(name: &str, chart: &ChartArgs, path: &Path, out: &mut Out) -> cli::Result {
     let image =
         crate::arguments::parse_image(name).map_err(|reason| Error::invalid("reading --image", reason))?;
+    let mut change = Change::begin(&[path.to_owned()])?;
     let file = EditedFile::read(&Input::File(path.to_owned()))?;
     let helm = chart.helm(RenderMode::Auto)?;
     releases::in_effect(&file, &helm, &image)?;
     let mut history = History::read(&file, chart, &helm, &image)?;
+
     let named = releases::named_release(name);
-    let withdrawals = history.timeline.withdrawals().iter();
-    let lifted =
-        withdrawals.filter(|withdrawal| withdrawal.covers(&named) || withdrawal.name.is_named(&named));
+    let lifted = history.timeline.withdrawals().iter().filter(|withdrawal| withdrawal.is_meant_by(&named));
     let lifted: Vec<_> = lifted.map(|withdrawal| withdrawal.name.clone()).collect();
     if lifted.is_empty() {
         history.require_complete(&file)?;
@@ -369,6 +324,6 @@ pub(crate) fn allow(name: &str, chart: &ChartArgs, path: &Path, out: &mut Out) -
     for release in &lifted {
         history.timeline.record(Action::Allowed, release, Some(&now()));
     }
-    history.log_file.log.set_events(&image_name(&image), history.timeline.events());
-    write(&[], &[history.log_file], false, out)
+    change.record(&file, &history)?;
+    change.write(&[], false, out)
 }

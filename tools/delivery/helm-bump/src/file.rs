@@ -1,6 +1,7 @@
 //! Reads input files, holds their text before and after editing, and writes them back.
 
 use std::collections::HashMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -122,25 +123,53 @@ impl EditedFile {
         out.emit(&file_transaction::text_change(&self.name, &self.original_text, &self.edited_text))
     }
 
-    fn write(&self) -> cli::Result<()> {
+    fn stage(&self) -> cli::Result<StagedFile> {
         let context = format!("writing {}", self.name);
         // Replace the target of a symbolic link, not the link.
         let path = std::fs::canonicalize(&self.name).context(&context)?;
         let attributes = files::Attributes::from_path(&path).context(&context)?;
-        files::replace(&path, self.edited_text.as_bytes(), &attributes).context(context)
+        StagedFile::new(&self.name, &path, &self.edited_text, &attributes)
     }
 }
 
-/// Writes the changed files, charts last. With `is_bump`, each due version bump is recorded first, so that the
-/// next run can complete an interrupted one.
-pub(crate) fn write_all(edited: &[EditedFile], is_bump: bool) -> cli::Result<()> {
+/// A file's new content, on the disk but not yet in its place.
+pub(crate) struct StagedFile {
+    context: String,
+    file: files::AtomicFile,
+}
+
+impl StagedFile {
+    pub(crate) fn new(
+        name: &str,
+        path: &Path,
+        text: &str,
+        attributes: &files::Attributes,
+    ) -> cli::Result<Self> {
+        let context = format!("writing {name}");
+        let file = files::AtomicFile::create(path, attributes).context(&context)?;
+        file.file().write_all(text.as_bytes()).and_then(|()| file.file().sync_all()).context(&context)?;
+        Ok(Self { context, file })
+    }
+}
+
+/// Puts the `staged` files in place, then the changed values, and the charts last. A full disk changes none of them.
+/// With `is_bump`, each due version bump is recorded first, so that the next run can complete an interrupted one.
+pub(crate) fn write_all(
+    mut staged: Vec<StagedFile>,
+    edited: &[EditedFile],
+    is_bump: bool,
+) -> cli::Result<()> {
     let (charts, values_files): (Vec<_>, Vec<_>) = edited.iter().partition(|file| file.is_chart);
+    for file in values_files.iter().chain(&charts).filter(|file| file.is_changed()) {
+        staged.push(file.stage()?);
+    }
+
     if is_bump {
         let mut bumped_charts = charts.iter().filter(|chart| chart.is_changed());
         bumped_charts
             .try_for_each(|chart| pending::record_pending_bump(&chart.name, &chart.original_text))?;
     }
-    values_files.iter().chain(&charts).filter(|file| file.is_changed()).try_for_each(|file| file.write())?;
+    staged.into_iter().try_for_each(|staged| staged.file.commit().context(staged.context))?;
     if is_bump {
         charts.iter().try_for_each(|chart| pending::clear_pending_bump(&chart.name))
     } else {

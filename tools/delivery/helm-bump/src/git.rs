@@ -10,6 +10,8 @@ use process::{ProcessExit, RunOptions};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const MAX_OUTPUT_BYTES: usize = 1 << 30;
+/// The variable in which chart-push(1) names the target's commit while it adds to an open merge request.
+const TARGET_VARIABLE: &str = "CHART_PUSH_TARGET";
 const CONTEXT: &str = "reading the Git history";
 
 pub(crate) struct Repository {
@@ -18,9 +20,9 @@ pub(crate) struct Repository {
 
 pub(crate) struct Commit {
     pub(crate) id: String,
-    /// The author's time in RFC 3339, which a rebase keeps.
+    /// The committer's time in RFC 3339.
     pub(crate) time: String,
-    pub(crate) message: String,
+    pub(crate) is_root: bool,
 }
 
 impl Repository {
@@ -34,35 +36,57 @@ impl Repository {
         Ok(self.run(["rev-parse", "--is-shallow-repository"])?.trim() == "true")
     }
 
-    pub(crate) fn has_commits(&self) -> bool {
-        self.run(["rev-parse", "--verify", "--quiet", "HEAD"]).is_ok()
+    /// Returns the commit that is deployed: the target of an open request, the remote's branch, or else the last one here.
+    pub(crate) fn deployed_tip(&self) -> Option<String> {
+        let names = std::env::var(TARGET_VARIABLE).into_iter().chain(["@{upstream}".into(), "HEAD".into()]);
+        let resolve =
+            |name: String| self.run(["rev-parse", "--verify", "--quiet", "--end-of-options", &name]);
+        names.map(resolve).find_map(Result::ok).map(|id| id.trim().to_owned())
     }
 
-    /// Returns the paths that a file has had, the present one first.
-    pub(crate) fn paths_of(&self, path: &Path) -> cli::Result<Vec<PathBuf>> {
-        let options = ["log", "--follow", "--name-status", "--diff-filter=RC", "--format=", "-z", "--"];
-        let log = self.run(options.map(Path::new).into_iter().chain([path]))?;
+    /// Returns the paths that a file has had up to a commit, the present one first.
+    pub(crate) fn paths_of(&self, tip: &str, path: &Path) -> cli::Result<Vec<PathBuf>> {
+        let renames = ["--follow", "--name-status", "--diff-filter=RC", "--format=", "-z"];
+        let options = ["log", "--first-parent"].into_iter().chain(renames).chain([tip, "--"]);
+        let log = self.run(options.map(Path::new).chain([path]))?;
         let fields: Vec<_> = log.split('\0').collect();
         // The file that it was copied from is another environment.
         let renames = fields.chunks(3).take_while(|change| change[0].trim().starts_with('R'));
         Ok([path.to_owned()].into_iter().chain(renames.map(|change| self.root.join(change[1]))).collect())
     }
 
-    /// Returns the latest commits that change one of the files, on every side of every merge, the oldest first.
-    pub(crate) fn commits(&self, paths: &[PathBuf], max_count: usize) -> cli::Result<Vec<Commit>> {
-        let limit = format!("--max-count={max_count}");
-        let order = ["--full-history", "--no-merges", "--author-date-order", "--reverse", &limit];
-        let format = ["--no-follow", "--no-show-signature", "-z", "--format=%H %at %B", "HEAD", "--"];
-        let options = ["log"].into_iter().chain(order).chain(format).map(Path::new);
+    /// Returns those first parents of a commit that change one of the files, the oldest first.
+    pub(crate) fn first_parents(&self, tip: &str, paths: &[PathBuf]) -> cli::Result<Vec<Commit>> {
+        let format = ["--no-follow", "--no-show-signature", "--format=%H %ct %P", tip, "--"];
+        let options = ["log", "--first-parent", "--reverse"].into_iter().chain(format).map(Path::new);
         let paths = paths.iter().map(PathBuf::as_path).filter(|path| path.starts_with(&self.root));
-        let parse = |entry: &str| {
-            let mut fields = entry.splitn(3, ' ');
+        let parse = |line: &str| {
+            let mut fields = line.split_whitespace();
             let id = fields.next()?.to_owned();
             let time =
                 SystemTime::UNIX_EPOCH + Duration::from_secs(fields.next()?.parse::<u32>().ok()?.into());
-            Some(Commit { id, time: cli::rfc3339(time).to_string(), message: fields.next()?.to_owned() })
+            Some(Commit { id, time: cli::rfc3339(time).to_string(), is_root: fields.next().is_none() })
         };
-        Ok(self.run(options.chain(paths))?.split('\0').filter_map(parse).collect())
+        Ok(self.run(options.chain(paths))?.lines().filter_map(parse).collect())
+    }
+
+    /// Returns for each revision the number of bytes that the files have together.
+    pub(crate) fn total_sizes(&self, revisions: &[String], paths: &[PathBuf]) -> cli::Result<Vec<u64>> {
+        let output = self.run_with_input(["cat-file", "--batch-check"], self.requests(revisions, paths))?;
+        // The line of a missing object ends with a word.
+        let size_of = |line: &str| line.rsplit(' ').next().and_then(|size| size.parse().ok()).unwrap_or(0);
+        let sizes: Vec<u64> = String::from_utf8_lossy(&output).lines().map(size_of).collect();
+        Ok(sizes.chunks(paths.len()).map(|sizes| sizes.iter().sum()).collect())
+    }
+
+    /// Returns the input of `git cat-file` for each file of each revision.
+    fn requests(&self, revisions: &[String], paths: &[PathBuf]) -> Vec<u8> {
+        let names: Vec<_> =
+            paths.iter().map(|path| path.strip_prefix(&self.root).unwrap_or(path).display()).collect();
+        let requests = revisions
+            .iter()
+            .flat_map(|revision| names.iter().map(move |name| format!("{revision}:./{name}\n")));
+        requests.collect::<String>().into_bytes()
     }
 
     /// Returns for each revision the text of each file; `None` if it did not exist.
@@ -71,13 +95,7 @@ impl Repository {
         revisions: &[String],
         paths: &[PathBuf],
     ) -> cli::Result<Vec<Vec<Option<String>>>> {
-        let names: Vec<_> =
-            paths.iter().map(|path| path.strip_prefix(&self.root).unwrap_or(path).display()).collect();
-        let requests = revisions
-            .iter()
-            .flat_map(|revision| names.iter().map(move |name| format!("{revision}:./{name}\n")));
-        let output =
-            self.run_with_input(["cat-file", "--batch"], requests.collect::<String>().into_bytes())?;
+        let output = self.run_with_input(["cat-file", "--batch"], self.requests(revisions, paths))?;
         let mut rest = output.as_slice();
         let mut next_text = || {
             let (header, after_header) = rest.split_at(rest.iter().position(|byte| *byte == b'\n')? + 1);

@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Input, Out};
-use release_log::{Action, Log, Release, Timeline};
+use release_log::Log;
 
-use crate::file::EditedFile;
+use crate::file::{EditedFile, StagedFile};
 use crate::git::Repository;
 
-/// The variable in which chart-push(1) names the target's commit while it adds to an open merge request.
-const TARGET_VARIABLE: &str = "CHART_PUSH_TARGET";
 const MAX_LOG_BYTES: u64 = 64 << 20;
 
 pub(crate) struct LogFile {
@@ -35,22 +33,6 @@ pub(crate) fn can_have_log(file: &EditedFile) -> bool {
         .is_some_and(|path| Repository::containing(path).is_some() && !path.ancestors().any(is_templates))
 }
 
-/// Returns the running release if only an open merge request has it, so that the environment has never run it.
-pub(crate) fn open_proposal(file: &EditedFile, timeline: &Timeline) -> cli::Result<Option<Release>> {
-    let (Ok(target), Some(path), Some(running)) =
-        (std::env::var(TARGET_VARIABLE), &file.path, timeline.standing().last())
-    else {
-        return Ok(None);
-    };
-    let Some(repository) = Repository::containing(path) else { return Ok(None) };
-    let text = repository.read(&[target], &[path_for(path)])?.concat().pop().flatten().unwrap_or_default();
-    let target_log = Log::parse(&text).context("reading the target's release log")?;
-    let mut events = timeline.events().iter().filter(|event| event.release.is_same(&running.release));
-    let is_merged =
-        events.any(|event| event.action == Action::Found || target_log.events(&event.image).contains(event));
-    Ok((!is_merged).then(|| running.release.clone()))
-}
-
 impl LogFile {
     pub(crate) fn read(file: &EditedFile) -> cli::Result<Self> {
         let path = path_for(Path::new(&file.name));
@@ -62,20 +44,9 @@ impl LogFile {
         Ok(Self { name, original_text, log })
     }
 
-    /// Returns the timeline of an image by this log alone.
-    pub(crate) fn timeline(&self, image: &str) -> Timeline {
-        let mut timeline = Timeline::new(image);
-        timeline.read(self.log.events(image));
-        timeline
-    }
-
-    pub(crate) fn write(&self) -> cli::Result<()> {
-        files::replace(
-            Path::new(&self.name),
-            self.log.to_string().as_bytes(),
-            &files::Attributes::mode(0o644),
-        )
-        .context(format!("writing {}", self.name))
+    pub(crate) fn stage(&self) -> cli::Result<StagedFile> {
+        let attributes = files::Attributes::mode(0o644);
+        StagedFile::new(&self.name, Path::new(&self.name), &self.log.to_string(), &attributes)
     }
 
     pub(crate) fn report(&self, out: &mut Out) -> cli::Result<()> {

@@ -69,27 +69,36 @@
 //! 2026-01-31T12:20:51.007Z restored  registry.lan/shop/api:1.4.1@sha256:97fc…
 //! ```
 //!
-//! - `release` is for pipelines and image-update(1). It refuses a withdrawn release, and withdraws nothing.
+//! - `release` is for pipelines and image-update(1). It pins a tag to its digest.
 //! - `promote` copies the tag and the digest from one environment's file into another's. It refuses a release without a
 //!   digest.
-//! - `rollback` withdraws the running version with all its builds, and sets the latest version before it that is not
-//!   withdrawn. Name the bad tag: a second run then changes nothing, where it would go back further. To undo only a
-//!   rebuild, name its digest. Under a moving tag, such as `stable`, each digest is a version of its own.
-//! - `allow` lifts a withdrawal. So does deploying the release with `apply` or `promote`, with a warning.
+//! - `rollback` withdraws the running version with all its builds, and sets the last version that ran and is not
+//!   withdrawn. Name the bad tag: a later run then changes nothing, where it would go back further. To undo only a
+//!   rebuild, name its digest. Under a moving tag, such as `stable`, each digest is a version of its own. If the
+//!   release that you name no longer runs, it is only withdrawn.
+//! - `allow` ends a withdrawal. Nothing else does: every other verb refuses a withdrawn release.
 //! - `status` shows what each environment runs, since when, and what it can return to. `history` lists the releases of
 //!   one file.
 //!
 //! The other actions in a log are `set` by `apply`, `followed` for a moving tag, `found` for a change without helm-bump,
-//! and `superseded` for a release that a later one replaced in an open merge request.
+//! and `superseded` for a release that another replaced before it reached the deployed branch.
 //!
-//! A person also withdraws a release by returning to an earlier one: with `git revert`, an edit, `apply` or `promote`.
-//! What the log lacks is read from the last 500 commits that change the file, also across a rename, and is added at the
-//! next change. That needs a complete clone; under chart-push(1), use `--history`. `release` always requires it, and
-//! the others do if the log has no answer.
+//! What ran is what the tip of the deployed branch has held: its first parents on the remote, also across a rename. A
+//! commit that is not pushed, an open merge request, or a commit inside a merge does not count. Only for the time before
+//! a repository's first commit, and outside Git, the log's lines do. `release`, `promote` and `rollback` need a complete
+//! clone, which chart-push(1) makes.
+//!
+//! Any return to an earlier release withdraws the later ones: by `git revert`, an edit, or an old job that runs again.
+//! The next change adds to the log what it lacks, also a withdrawal that a commit has removed. A withdrawal also
+//! holds when the image moves to another registry.
+//!
+//! Runs in one directory wait for each other. A run writes all of its files or none.
 //!
 //! # Checks of a release
-//! Before `release`, `promote` and `rollback` write, they look for the image in its registry. It must be signed too, if
-//! `--key` or the file `trusted-keys.pem` at the root of the repository has keys for it; img-sign(1) has the format.
+//! Before `release`, `promote` and `rollback` write, they look for the image in its registry. With `--key`, or with the
+//! file `trusted-keys.pem` at the root of the repository, it must be signed too; img-sign(1) has the format. `apply` then
+//! checks and pins each `--image` in the same way. An image for which that file has no key is refused, unless a line such
+//! as `unsigned: registry.lan/mirror/*` names it.
 //! If there are no keys and the registry cannot be queried, `promote` and `rollback` go on with a warning.
 //! If the previous version is gone, `rollback` fails instead of going back further.
 //!
@@ -136,7 +145,7 @@
 //! `--set` changes `Chart.yaml` if no values file has the key: `--set 'dependencies[name=api].version=1.4.2'`.
 //!
 //! # Exit status
-//! 0 done, or nothing to change; 1 `plan` found changes, `release` was given a withdrawn release, or `status` found that a
+//! 0 done, or nothing to change; 1 `plan` found changes, the release is withdrawn, or `status` found that a
 //! running image is gone; 2 invalid argument or file, a refused edit, a failed verification, an image that is missing or
 //! not signed, no such place, or several such images (`ambiguous`); 3 the registry is unavailable, or helm was killed or
 //! took over two minutes.
@@ -146,13 +155,16 @@
 // `plan` applies the options in memory to each `EditedFile`: `assign` the values, `policy` Flux's markers, `image`
 // the images and `chart` the versions. `image` finds each `Place` through `layout`, and `verify` proves
 // the edit through `helm`, `rendering` and `probe`. `unset` and `readers` reject unsafe edits, and `file` writes
-// the result. `deploy` changes the release of an environment: `history` reads its `log_file` and `git`, `published`
-// checks the registry, and `environments` the other users of the chart.
+// the result. `deploy` chooses the release of an environment, and `change` checks and writes it. `history` joins its
+// `log_file` with what `deployed` finds in `git`, `published` checks the registry, and `environments` the other users of
+// the chart.
 mod arguments;
 mod assign;
+mod change;
 mod chart;
 mod create;
 mod deploy;
+mod deployed;
 mod document;
 mod edit;
 mod environments;
@@ -189,12 +201,12 @@ use cli::{Answer, Input, Out};
 use oci::Reference;
 
 use crate::assign::Assignment;
+use crate::change::Change;
 use crate::chart::{Bump, ChartEdits};
 use crate::deploy::Environment;
 use crate::file::EditedFile;
 use crate::helm::{Helm, RenderMode};
 use crate::history::History;
-use crate::log_file::LogFile;
 use crate::path::Path;
 use crate::plan::ValueEdits;
 use crate::policy::Policy;
@@ -216,21 +228,9 @@ enum Command {
         file: Input,
     },
     /// Show what would change
-    Plan {
-        #[command(flatten)]
-        edits: EditArgs,
-        /// Files to change
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-    },
+    Plan(ApplyArgs),
     /// Change the files
-    Apply {
-        #[command(flatten)]
-        edits: EditArgs,
-        /// Files to change
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-    },
+    Apply(ApplyArgs),
     /// Print the versions of an image that are in effect
     Get {
         /// Name of the image
@@ -285,6 +285,21 @@ enum Command {
         /// File of the environment
         file: PathBuf,
     },
+}
+
+/// Command-line options of an edit of files in place.
+#[derive(clap::Args)]
+struct ApplyArgs {
+    #[command(flatten)]
+    edits: EditArgs,
+    /// Do not check the signature of --image, for the time in which its registry is down
+    #[arg(long, conflicts_with = "key")]
+    skip_signature: bool,
+    /// Files to change
+    #[arg(required = true)]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    verify: published::VerifyArgs,
 }
 
 /// Command-line options of a release, a promotion or a rollback.
@@ -360,7 +375,7 @@ impl ChartArgs {
 }
 
 impl EditArgs {
-    fn value_edits(&self) -> ValueEdits {
+    fn value_edits(&self, images: &[Reference]) -> ValueEdits {
         let assignments =
             self.sets.iter().map(|set| (set, false)).chain(self.literals.iter().map(|set| (set, true)));
         let assignments = assignments.map(|((path, text), is_literal)| Assignment {
@@ -370,7 +385,7 @@ impl EditArgs {
         });
         ValueEdits {
             assignments: assignments.collect(),
-            images: self.images.clone(),
+            images: images.to_vec(),
             policies: self.policies.clone(),
             all_occurrences: self.all,
             create_missing: self.create,
@@ -385,21 +400,21 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Edit { edits, file } => {
-            edit(edits, [file.clone()], &edits.chart.helm(edits.render)?)?
+            edit(edits, &edits.images, vec![EditedFile::read(file)?], &edits.chart.helm(edits.render)?)?
                 .iter()
                 .try_for_each(|file| out.write(file.edited_text.as_bytes()))?;
             Ok(Answer::Yes)
         }
-        Command::Plan { edits, files } => {
-            let (mut edited_files, logs) = edit_with_logs(edits, files)?;
-            edited_files.retain(EditedFile::is_changed);
-            edited_files.iter().try_for_each(|file| file.report(out))?;
-            logs.iter().try_for_each(|log| log.report(out))?;
-            Ok(Answer::from(edited_files.is_empty()))
+        Command::Plan(args) => {
+            let mut change = Change::default();
+            let Some(files) = edit_and_record(args, &mut change)? else { return Ok(Answer::No) };
+            change.report(&files, out)?;
+            Ok(Answer::from(!files.iter().any(EditedFile::is_changed)))
         }
-        Command::Apply { edits, files } => {
-            let (edited_files, logs) = edit_with_logs(edits, files)?;
-            deploy::write(&edited_files, &logs, edits.bump.is_some(), out)
+        Command::Apply(args) => {
+            let mut change = Change::begin(&args.files)?;
+            let Some(files) = edit_and_record(args, &mut change)? else { return Ok(Answer::No) };
+            change.write(&files, args.edits.bump.is_some(), out)
         }
         Command::Get { image, chart, file } => {
             let versions =
@@ -412,7 +427,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let helm = chart.helm(RenderMode::Auto)?;
             let running = releases::running(&file, &helm, image)?;
             let history = History::read(&file, chart, &helm, image)?;
-            if !history.was_logged {
+            if !history.is_logged {
                 history.require_complete(&file)?;
             }
             history.warn_if_incomplete();
@@ -420,39 +435,45 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Command::Status(args) => status::run(args, out),
-        Command::Release { moving_tag, release } => {
-            Environment::open(release, true)?.release(*moving_tag, out)
-        }
-        Command::Promote { from, release } => Environment::open(release, false)?.promote(from, out),
-        Command::Rollback { release } => Environment::open(release, true)?.roll_back(out),
+        Command::Release { moving_tag, release } => Environment::open(release)?.release(*moving_tag, out),
+        Command::Promote { from, release } => Environment::open(release)?.promote(from, out),
+        Command::Rollback { release } => Environment::open(release)?.roll_back(out),
         Command::Allow { image, chart, file } => deploy::allow(image, chart, file, out),
     }
 }
 
-/// Applies the edits in memory, checks the other environments, and records the new releases.
-fn edit_with_logs(edits: &EditArgs, files: &[PathBuf]) -> cli::Result<(Vec<EditedFile>, Vec<LogFile>)> {
+/// Applies the edits in memory, checks them, and records the new releases. Returns `None` if one is withdrawn.
+fn edit_and_record(args: &ApplyArgs, change: &mut Change) -> cli::Result<Option<Vec<EditedFile>>> {
+    let edits = &args.edits;
     let helm = edits.chart.helm(edits.render)?;
-    let edited_files = edit(edits, files.iter().cloned().map(Input::File), &helm)?;
-    edits.images.iter().try_for_each(|image| environments::check_others(&edited_files, &helm, image))?;
-    let logs = deploy::record_edits(&edited_files, &helm, &edits.images)?;
-    Ok((edited_files, logs))
+    let files = args.files.iter().map(|path| EditedFile::read(&Input::File(path.clone())));
+    let files = files.collect::<cli::Result<Vec<_>>>()?;
+
+    let mut images = edits.images.clone();
+    if !args.skip_signature {
+        for image in &mut images {
+            *image = args.verify.pin_if_signed(&files[0], image)?;
+        }
+    }
+
+    let files = edit(edits, &images, files, &helm)?;
+    images.iter().try_for_each(|image| environments::check_others(&files, &helm, image))?;
+    Ok(deploy::record_edits(change, &files, &edits.chart, &helm, &images)?.then_some(files))
 }
 
-/// Reads the files, and applies the edits in memory.
+/// Applies the edits in memory.
 fn edit(
     edits: &EditArgs,
-    inputs: impl IntoIterator<Item = Input>,
+    images: &[Reference],
+    mut files: Vec<EditedFile>,
     helm: &Helm,
 ) -> cli::Result<Vec<EditedFile>> {
-    let value_edit_count =
-        edits.sets.len() + edits.literals.len() + edits.images.len() + edits.policies.len();
+    let value_edit_count = edits.sets.len() + edits.literals.len() + images.len() + edits.policies.len();
     if value_edit_count == 0 && edits.app_version.is_none() && edits.bump.is_none() {
         return Err(cli::Error::invalid("reading arguments", "no edit given")
             .hint("use --set, --image, --policy, --app-version or --bump"));
     }
-    let mut edited_files: Vec<_> =
-        inputs.into_iter().map(|input| EditedFile::read(&input)).collect::<cli::Result<_>>()?;
     let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
-    plan::edit_files(&mut edited_files, &edits.value_edits(), chart_edits, helm)?;
-    Ok(edited_files)
+    plan::edit_files(&mut files, &edits.value_edits(images), chart_edits, helm)?;
+    Ok(files)
 }

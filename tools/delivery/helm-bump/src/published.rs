@@ -57,17 +57,28 @@ impl VerifyArgs {
         image: &Reference,
         is_required: bool,
     ) -> cli::Result<Published> {
-        let keys = match &self.key {
+        Published::new(&self.registries, self.keys_for(file, image)?, is_required)
+    }
+
+    /// Verifies and pins an image of an edit, if a key is trusted for it.
+    pub(crate) fn pin_if_signed(&self, file: &EditedFile, image: &Reference) -> cli::Result<Reference> {
+        match self.keys_for(file, image)? {
+            Some(keys) => Published::new(&self.registries, Some(keys), true)?.pin(image),
+            None => Ok(image.clone()),
+        }
+    }
+
+    fn keys_for(&self, file: &EditedFile, image: &Reference) -> cli::Result<Option<TrustedKeys>> {
+        match &self.key {
             Some(source) => {
-                Some(TrustedKeys::parse(&cli::read_secret_bytes(source)?).context("reading --key")?)
+                Ok(Some(TrustedKeys::parse(&cli::read_secret_bytes(source)?).context("reading --key")?))
             }
-            None => keys_of_repository(file, image)?,
-        };
-        Published::new(&self.registries, keys, is_required)
+            None => keys_of_repository(file, image),
+        }
     }
 }
 
-/// Returns the keys at the root of the file's repository, if any of them is for this image.
+/// Returns the keys at the root of the file's repository; `None` if it has no such file, or declares the image unsigned.
 fn keys_of_repository(file: &EditedFile, image: &Reference) -> cli::Result<Option<TrustedKeys>> {
     let repository = file.path.as_deref().and_then(Repository::containing);
     let Some(path) =
@@ -75,15 +86,16 @@ fn keys_of_repository(file: &EditedFile, image: &Reference) -> cli::Result<Optio
     else {
         return Ok(None);
     };
-    let context = format!("reading {KEYS_FILE}");
-    let keys =
-        TrustedKeys::parse(&files::read(&path, MAX_KEYS_BYTES).context(&context)?).context(&context)?;
-    if !keys.has_key_for(&image_name(image)) {
-        cli::warn(format!(
-            "{KEYS_FILE} has no key for {}, so its signature is not checked",
-            image_name(image)
-        ));
+    let (context, name) = (format!("reading {KEYS_FILE}"), image_name(image));
+    let content = files::read(&path, MAX_KEYS_BYTES).context(&context)?;
+    if trusted_keys::is_declared_unsigned(&content, &name).context(&context)? {
         return Ok(None);
+    }
+
+    let keys = TrustedKeys::parse(&content).context(&context)?;
+    if !keys.has_key_for(&name) {
+        return Err(Error::invalid(context, format!("it has no key for {name}"))
+            .hint(format!("add its key, or for an image that nobody signs the line `unsigned: {name}`")));
     }
     Ok(Some(keys))
 }
@@ -116,6 +128,8 @@ impl Published {
     /// Looks for a release. With keys, one that exists and is not signed is an error.
     pub(crate) fn find(&self, image: &Reference) -> cli::Result<Presence> {
         match self.query(image) {
+            Ok(Some(_)) => Ok(Presence::Present),
+            Ok(None) => Ok(Presence::Missing),
             Err(error) if !self.is_required => {
                 cli::warn_with_hint(
                     format!("not checked whether the image exists: {error}"),
@@ -124,11 +138,22 @@ impl Published {
                 self.has_failed.set(true);
                 Ok(Presence::Unknown)
             }
-            result => result,
+            Err(error) => Err(error),
         }
     }
 
-    fn query(&self, image: &Reference) -> cli::Result<Presence> {
+    /// Fails if the registry says that it lacks a release.
+    pub(crate) fn require(&self, image: &Reference) -> cli::Result<()> {
+        if self.find(image)? == Presence::Missing { Err(missing(image)) } else { Ok(()) }
+    }
+
+    /// Returns the image with the digest that was checked.
+    pub(crate) fn pin(&self, image: &Reference) -> cli::Result<Reference> {
+        let digest = self.query(image)?.ok_or_else(|| missing(image))?;
+        Ok(Reference { digest: Some(digest), ..image.clone() })
+    }
+
+    fn query(&self, image: &Reference) -> cli::Result<Option<Digest>> {
         let context = format!("checking {image}");
         let to_error =
             |error: registry::Error| registry_options::registry_error(&context, error.code(), error);
@@ -137,7 +162,7 @@ impl Published {
         let Some(digest) = repository.digest(image.digest_or_tag()).map_err(to_error)? else {
             // Some registries hide a whole repository from a client without permission.
             return match repository.tags().map_err(to_error)? {
-                Some(_) => Ok(Presence::Missing),
+                Some(_) => Ok(None),
                 None => Err(Error::invalid(&context, "the registry shows no such repository")),
             };
         };
@@ -149,7 +174,7 @@ impl Published {
                     .hint("if its key was replaced, sign it with the new one: img-sign sign"));
             }
         }
-        Ok(Presence::Present)
+        Ok(Some(digest))
     }
 
     /// Gives a pinned digest a tag that never moves, so that the registry does not collect it. A failure is a warning:
@@ -168,6 +193,10 @@ impl Published {
             );
         }
     }
+}
+
+fn missing(image: &Reference) -> Error {
+    Error::invalid(format!("checking {image}"), "the registry does not have it")
 }
 
 /// The tag has the form of cosign's attachments, which tag-watch(1) and other updaters pass over.

@@ -62,7 +62,7 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
                 continue;
             }
             let history = History::read(file, &args.chart, &helm, image)?;
-            let Some(running) = &history.running else {
+            let Some(running) = history.running().filter(|_| history.in_file.is_some()) else {
                 cli::warn(format!("{}: not listed: {} has no single version", file.name, image_name(image)));
                 continue;
             };
@@ -123,10 +123,9 @@ impl Reporter {
         if self.is_missing(image, running)? {
             missing.push(running.to_string());
         }
-        for deployment in history.timeline.earlier(false) {
-            let release = &deployment.release;
-            let is_listed =
-                !deployment.has_moving_tag && earlier.iter().any(|other| other.tag == release.tag);
+        for release in history.timeline.earlier(false) {
+            let is_listed = !history.timeline.has_moving_tag(release)
+                && earlier.iter().any(|other| other.tag == release.tag);
             if earlier.len() == MAX_EARLIER || missing.len() > MAX_EARLIER {
                 break;
             } else if is_listed {
@@ -142,7 +141,7 @@ impl Reporter {
             file: file.name.clone(),
             image: image_name(image),
             tag: running.tag.clone(),
-            released_at: history.timeline.standing().last().and_then(|deployment| deployment.time.clone()),
+            released_at: history.timeline.ran().last().and_then(|deployment| deployment.time.clone()),
             earlier: earlier.iter().map(ToString::to_string).collect(),
             withdrawn: history
                 .timeline

@@ -57,11 +57,11 @@ impl Filter {
     }
 
     fn allows_ref(&self, hook: &Webhook) -> bool {
-        if self.refs.is_empty() && self.targets.is_empty() {
-            return true;
-        }
         if hook.merge_request.is_some() {
             return matches_any(&self.targets, hook.target_branch.as_deref());
+        }
+        if self.refs.is_empty() && self.targets.is_empty() {
+            return true;
         }
         hook.git_ref
             .as_deref()
@@ -131,10 +131,10 @@ mod tests {
         let open_merge_request = |options| {
             classify(options, json!({"object_kind": "merge_request", "object_attributes": attributes}))
         };
-        for options in ["--allow-ref main", "--allow-ref *", "--allow-merge-request develop"] {
+        for options in ["", "--allow-ref main", "--allow-ref *", "--allow-merge-request develop"] {
             assert_eq!(open_merge_request(options), SKIPPED_REF, "{options}");
         }
-        for options in ["", "--allow-ref main --allow-merge-request main"] {
+        for options in ["--allow-merge-request *", "--allow-ref main --allow-merge-request main"] {
             assert_eq!(open_merge_request(options), BuildAction::Build, "{options}");
         }
         assert_eq!(push("--allow-merge-request main", "refs/heads/main"), SKIPPED_REF);

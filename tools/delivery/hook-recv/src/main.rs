@@ -28,7 +28,8 @@
 //!
 //! # Filters
 //! `--allow-project`, `--allow-ref` and `--allow-merge-request` limit what is built; `*` matches anything.
-//! With either of the last two, only the pushes and merge requests that they name are built.
+//! A merge request is built only if `--allow-merge-request` names it. With either of the last two, only the pushes that
+//! `--allow-ref` names are.
 //!
 //! `--allow-ref` matches pushes, never merge requests. A plain name, `main`, is a branch. A pattern with a
 //! wildcard, `v*`, matches branches and tags. To tell them apart, give the full ref: `refs/heads/release/*`,

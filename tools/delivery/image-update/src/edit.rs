@@ -191,8 +191,7 @@ fn next_release(task: &Task, running: &Release, choice: &TagChoice) -> Release {
     if choice.digest.is_none() || !(choice.changed || task.has_key) {
         return running.clone();
     }
-    let is_pinned = task.has_key || task.follows_digest || running.digest.is_some();
-    Release { tag: choice.selected.clone(), digest: if is_pinned { choice.digest.clone() } else { None } }
+    Release { tag: choice.selected.clone(), digest: choice.digest.clone() }
 }
 
 /// Names each release that is held back, and the command that allows it.

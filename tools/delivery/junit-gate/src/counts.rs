@@ -97,8 +97,10 @@ impl Tally {
             );
         }
         // The missing tests may be in the reports that could not be read.
-        if tests < limits.min_tests && unread.is_complete() {
-            reasons.push(format!("{tests} tests, --min-tests is {}", limits.min_tests));
+        let ran = tests.saturating_sub(skipped);
+        if ran < limits.min_tests && unread.is_complete() {
+            let others = if skipped > 0 { format!(" ran and {skipped} were skipped") } else { String::new() };
+            reasons.push(format!("{ran} tests{others}, --min-tests is {}", limits.min_tests));
         }
         self.counts.pass = unread.verdict(reasons);
         self.counts.unread.clone_from(&unread.files);
@@ -175,6 +177,11 @@ mod tests {
         assert_eq!(counts.tests, counts.passed + counts.failed + counts.errors + counts.skipped);
         assert_eq!((counts.passed, counts.flaky, counts.time_s), (2, 1, Some(3.0)));
         assert_eq!(counts.why, ["2 failed, --max-failures is 0"]);
+    }
+
+    #[test]
+    fn skipped_tests_do_not_count_as_tests() {
+        assert_eq!(evaluate(r#"<testcase name="a"><skipped/></testcase>"#, &[], &LIMITS).pass, Some(false));
     }
 
     #[test]

@@ -32,7 +32,7 @@
 //!
 //! # Failures
 //!
-//! - no tests at all, unless you set `--min-tests 0`
+//! - no test that ran, unless you set `--min-tests 0`
 //! - a file name or pattern that matches no report
 //! - a report older than `--newer-than`
 //! - a report whose counters show more failures than it lists, unless the baseline had as many in that suite
@@ -75,7 +75,7 @@ struct Args {
     /// Number of tests that may fail
     #[arg(long, value_name = "N", default_value = "0")]
     max_failures: u64,
-    /// Minimum number of tests
+    /// Minimum number of tests that ran
     #[arg(long, value_name = "N", default_value = "1")]
     min_tests: u64,
     /// Percentage of tests that may be skipped [default: 100]

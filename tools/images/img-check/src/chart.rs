@@ -27,11 +27,11 @@ pub(crate) struct Container {
     pub(crate) ports: Vec<u16>,
 }
 
-/// Returns the chart's container. The inner error is the reason why there is none to compare with.
-pub(crate) fn render(directory: &Path) -> cli::Result<Result<Container, String>> {
+/// Returns the chart's container.
+pub(crate) fn render(directory: &Path) -> cli::Result<Container> {
     let context = format!("rendering {}", directory.display());
     if !directory.join("Chart.yaml").is_file() {
-        return Ok(Err(format!("there is no chart in {}", directory.display())));
+        return Err(Error::invalid(context, "it has no Chart.yaml"));
     }
     let mut helm = Command::new("helm");
     helm.args(["template", "release"]).arg(std::path::absolute(directory).context(&context)?);
@@ -39,7 +39,7 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Result<Container, String>>
         RunOptions { max_output_bytes: yaml_edit::MAX_BYTES, ..RunOptions::with_timeout(RENDER_TIMEOUT) };
     let output = match process::run(&mut helm, &options) {
         Err(error) if error.source.kind() == ErrorKind::NotFound => {
-            return Ok(Err("helm is not installed".to_owned()));
+            return Err(Error::invalid(context, "helm is not installed"));
         }
         output => output.context(&context)?,
     };
@@ -50,8 +50,8 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Result<Container, String>>
             messages.lines().find(|line| line.starts_with("Error")).unwrap_or("helm has failed"),
         ));
     }
-    let container = find_container(&String::from_utf8_lossy(&output.stdout)).context(context)?;
-    Ok(container.ok_or_else(|| "the chart has no workload".to_owned()))
+    let container = find_container(&String::from_utf8_lossy(&output.stdout)).context(&context)?;
+    container.ok_or_else(|| Error::invalid(context, "the chart has no workload"))
 }
 
 fn find_container(manifests: &str) -> Result<Option<Container>, yaml_edit::Error> {

@@ -61,6 +61,9 @@ pub(crate) fn port(
     let Some(expected) = container.ports.first() else {
         return PORT.not_applicable(target, "the chart names no port");
     };
+    if let Some(name) = application.and_then(|application| application.settings.unreadable_files().first()) {
+        return PORT.finding(target, Status::Fail).with_current(format!("{name} is no valid YAML"));
+    }
     let is_in_options =
         launch.argv.iter().chain(launch.variables.values()).any(|text| text.contains(".port="));
     let configured = application.and_then(|application| application.settings.port());
@@ -87,9 +90,4 @@ pub(crate) fn port(
     PORT.finding(target, status)
         .with_current(format!("{source} is {}, but the chart has {expected}", ports[0]))
         .with_expected(expected)
-}
-
-pub(crate) fn without_chart(target: &str, reason: &str) -> [Finding; 2] {
-    let rules = [USER, PORT].map(|rule| rule.fix("--chart needs the chart's directory, and helm"));
-    rules.map(|rule| rule.finding(target, Status::Warn).with_current(format!("not compared: {reason}")))
 }

@@ -1,7 +1,8 @@
 //! Reads the files of an image that the checks need, and resolves paths as a container does.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::io::Read;
+use std::os::unix::fs::FileExt;
 
 use oci::{EntryKind, FileLocation, Image, LayerOutline, Limits, Overlay};
 
@@ -15,8 +16,10 @@ pub(crate) const EXECUTE: u32 = 0o1;
 pub(crate) struct File {
     mode: u32,
     owner: u32,
-    /// `None` if the file is of no kind that is kept.
-    pub(crate) content: Option<Vec<u8>>,
+    /// The start and the length of its content in the layer's spool; `None` if it is of no kind that is kept.
+    extent: Option<(u64, u64)>,
+    /// The content, once a check has needed it.
+    content: OnceCell<Option<Vec<u8>>>,
 }
 
 impl File {
@@ -27,41 +30,62 @@ impl File {
     }
 }
 
+struct Layer {
+    outline: LayerOutline,
+    files: BTreeMap<Vec<u8>, File>,
+    /// A temporary file with the kept contents, most of which no check reads.
+    spool: std::fs::File,
+}
+
 pub(crate) struct FileSystem {
-    layers: Vec<(LayerOutline, BTreeMap<Vec<u8>, File>)>,
+    layers: Vec<Layer>,
 }
 
 impl FileSystem {
     pub(crate) fn read(image: &Image) -> oci::Result<Self> {
         let layers = oci::par_map_layers(&image.layers, |layer| {
             let mut files = BTreeMap::new();
+            let mut spool = tempfile::tempfile()?;
+            let mut spool_length = 0;
             let outline = layer.walk(&Limits::default(), |entry, reader| {
                 let EntryKind::File { size, mode } = entry.kind else { return Ok(()) };
-                let mut content = None;
+                let mut extent = None;
                 if size <= MAX_FILE_BYTES
                     && KEPT_SUFFIXES.iter().any(|suffix| entry.path.ends_with(suffix.as_bytes()))
                 {
-                    reader.read_to_end(content.insert(Vec::new()))?;
+                    let length = std::io::copy(reader, &mut spool)?;
+                    extent = Some((spool_length, length));
+                    spool_length += length;
                 }
-                files.insert(entry.path.to_owned(), File { mode, owner: entry.owner.0, content });
+                let file = File { mode, owner: entry.owner.0, extent, content: OnceCell::new() };
+                files.insert(entry.path.to_owned(), file);
                 Ok(())
             })?;
-            Ok((outline, files))
+            Ok(Layer { outline, files, spool })
         })?;
         Ok(Self { layers })
     }
 
     fn locate(&self, path: &str) -> Option<FileLocation> {
-        Overlay::new(self.layers.iter().map(|(outline, _)| outline)).find(path.as_bytes())
+        Overlay::new(self.layers.iter().map(|layer| &layer.outline)).find(path.as_bytes())
     }
 
     pub(crate) fn find(&self, path: &str) -> Option<&File> {
         let location = self.locate(path)?;
-        self.layers.get(location.layer)?.1.get(&location.path)
+        self.layers.get(location.layer)?.files.get(&location.path)
     }
 
     pub(crate) fn content(&self, path: &str) -> Option<&[u8]> {
-        self.find(path)?.content.as_deref()
+        let location = self.locate(path)?;
+        let layer = self.layers.get(location.layer)?;
+        let file = layer.files.get(&location.path)?;
+        let read = || {
+            let (start, length) = file.extent?;
+            let mut content = vec![0; usize::try_from(length).ok()?];
+            layer.spool.read_exact_at(&mut content, start).ok()?;
+            Some(content)
+        };
+        file.content.get_or_init(read).as_deref()
     }
 
     /// Returns the path of a file with all links resolved.
@@ -72,7 +96,7 @@ impl FileSystem {
     /// Returns the paths of the jars directly in a directory.
     pub(crate) fn jars_in(&self, directory: &str) -> Vec<String> {
         let paths =
-            self.layers.iter().flat_map(|(_, files)| files.keys()).map(|path| String::from_utf8_lossy(path));
+            self.layers.iter().flat_map(|layer| layer.files.keys()).map(|path| String::from_utf8_lossy(path));
         let names = paths
             .filter(|path| path.to_lowercase().ends_with(".jar"))
             .filter_map(|path| Some(path.rsplit('/').next()?.to_owned()));

@@ -1,7 +1,7 @@
 //! Checks that `java` finds its main class, can load it, and has the classes that it needs.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use java_app::{Archive, Class, Settings};
 use records::{Finding, Rule, Severity, Status};
@@ -84,8 +84,8 @@ struct ClassPath<'a> {
     files: &'a FileSystem,
     directories: Vec<String>,
     archives: Vec<Archive<'a>>,
-    /// The entries of the archives within archives.
-    nested_names: BTreeSet<String>,
+    /// The entries of the archives within archives, each with the position of the outer one and the name of the inner.
+    nested_names: BTreeMap<String, (usize, String)>,
 }
 
 impl<'a> ClassPath<'a> {
@@ -103,8 +103,9 @@ impl<'a> ClassPath<'a> {
             .filter(|name| LIBRARY_DIRECTORIES.iter().any(|directory| name.starts_with(directory)))
         {
             let library = archive.read(name).map_err(damaged)?.unwrap_or_default();
-            self.nested_names
-                .extend(Archive::parse(&library).iter().flat_map(Archive::names).map(str::to_owned));
+            for entry in Archive::parse(&library).iter().flat_map(Archive::names) {
+                self.nested_names.entry(entry.to_owned()).or_insert((self.archives.len(), name.to_owned()));
+            }
         }
         let references = archive.attribute("Class-Path").map_err(damaged)?.unwrap_or_default();
         self.archives.push(archive);
@@ -134,7 +135,7 @@ impl<'a> ClassPath<'a> {
         let in_archive = |archive: &Archive| {
             CLASS_DIRECTORIES.iter().any(|directory| archive.contains(&format!("{directory}{name}")))
         };
-        self.nested_names.contains(name)
+        self.nested_names.contains_key(name)
             || self.archives.iter().any(in_archive)
             || self
                 .directories
@@ -143,7 +144,31 @@ impl<'a> ClassPath<'a> {
     }
 
     fn class(&self, name: &str) -> Option<Class> {
-        Class::parse(&self.read(&format!("{name}.class"))?).ok()
+        let file = format!("{name}.class");
+        Class::parse(&self.read(&file).or_else(|| self.read_nested(&file).map(Cow::Owned))?).ok()
+    }
+
+    fn read_nested(&self, name: &str) -> Option<Vec<u8>> {
+        let (position, library) = self.nested_names.get(name)?;
+        let library = self.archives[*position].read(library).ok()??;
+        Some(Archive::parse(&library).ok()?.read(name).ok()??.into_owned())
+    }
+
+    /// Returns the latest Java that the main class, the classes that it uses, or their supertypes need, and which one.
+    fn needed_java(&self, name: &str, main_class: &Class) -> (u16, String) {
+        let mut needed = (main_class.java_version, "the main class".to_owned());
+        let mut pending: Vec<_> = main_class.references.iter().cloned().collect();
+        let mut visited = BTreeSet::from([name.to_owned()]);
+        while let Some(name) = pending.pop() {
+            let Some(class) = visited.insert(name.clone()).then(|| self.class(&name)).flatten() else {
+                continue;
+            };
+            if class.java_version > needed.0 {
+                needed = (class.java_version, name.replace('/', "."));
+            }
+            pending.extend(class.supertypes);
+        }
+        needed
     }
 }
 
@@ -172,7 +197,7 @@ pub(crate) fn check(
         return None;
     };
     let mut class_path =
-        ClassPath { files, directories: Vec::new(), archives: Vec::new(), nested_names: BTreeSet::new() };
+        ClassPath { files, directories: Vec::new(), archives: Vec::new(), nested_names: BTreeMap::new() };
     let main_class = if java.is_some() {
         find_main_class(&start, launch, &mut class_path)
     } else {
@@ -188,7 +213,7 @@ pub(crate) fn check(
     findings.push(MAIN_CLASS.finding(target, Status::Pass).with_current(name.replace('/', ".")));
     if let Some(class) = class_path.class(&name) {
         let version = java.and_then(|java| runtime_version(&java, files));
-        findings.push(check_version(target, &class, version, &words));
+        findings.push(check_version(target, class_path.needed_java(&name, &class), version, &words));
         findings.push(check_dependencies(target, &name, &class_path));
     }
     let read = |name: &str| Some(String::from_utf8_lossy(&class_path.read(name)?).into_owned());
@@ -258,7 +283,12 @@ fn runtime_version(java: &str, files: &FileSystem) -> Option<u16> {
     version.strip_prefix("1.").unwrap_or(version).split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
-fn check_version(target: &str, class: &Class, runtime_version: Option<u16>, words: &[&str]) -> Finding {
+fn check_version(
+    target: &str,
+    (needed, class): (u16, String),
+    runtime_version: Option<u16>,
+    words: &[&str],
+) -> Finding {
     let is_integer_percentage =
         |word: &&&str| word.split_once("RAMPercentage=").is_some_and(|(_, value)| !value.contains('.'));
     if runtime_version == Some(8)
@@ -267,14 +297,13 @@ fn check_version(target: &str, class: &Class, runtime_version: Option<u16>, word
         let rule = JAVA_VERSION.fix("write the percentage with a fraction, such as 60.0");
         return rule.finding(target, Status::Fail).with_current(format!("Java 8 rejects {option}"));
     }
-    let needed = class.java_version;
     let finding = match runtime_version {
         Some(version) => JAVA_VERSION
             .pass_if(target, version >= needed)
-            .with_current(format!("the image has Java {version}, and the main class needs {needed}")),
-        None => JAVA_VERSION.finding(target, Status::Warn).with_current(format!(
-            "the image's Java does not tell its version, and the main class needs {needed}"
-        )),
+            .with_current(format!("the image has Java {version}, and {class} needs {needed}")),
+        None => JAVA_VERSION
+            .finding(target, Status::Warn)
+            .with_current(format!("the image's Java does not tell its version, and {class} needs {needed}")),
     };
     finding.with_expected(needed)
 }

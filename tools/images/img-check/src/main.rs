@@ -20,7 +20,8 @@
 //! - `entry-point`: the program exists, and the user may execute it.
 //! - `main-class`: for `java -jar` or `java -cp`, also inside a plain `sh -c`: the user may read the archive, and it has
 //!   the class to start.
-//! - `java-version`: the image's Java loads that class. Java 8 also needs a fraction in `-XX:MaxRAMPercentage`.
+//! - `java-version`: the image's Java loads that class, those that it uses, and their supertypes. Java 8 also needs a
+//!   fraction in `-XX:MaxRAMPercentage`.
 //! - `dependencies`: the class path has each class that the main class refers to. If only other classes of the
 //!   application lack one, it may be optional: that is a warning, unless the image has no library at all.
 //! - `user`: if the chart sets `runAsNonRoot`, the user is a number other than 0, as the kubelet demands.
@@ -30,12 +31,12 @@
 //! The chart is rendered with `helm template` and its default values. Its first container with a port counts, with its
 //! command, user and variables.
 //!
-//! A warning names what could not be checked: an image without a command, a chart or helm that is not there, a port that
-//! only the code knows. It cannot know whether the application finds its database or may write its files.
+//! A warning names what could not be checked: an image without a command, or a port that only the code knows.
+//! It cannot know whether the application finds its database or may write its files.
 //!
 //! # Exit status
 //! 0 nothing was found that stops the image; 1 it cannot start, or does not fit the chart; 2 invalid argument, no such
-//! image, or Helm rejects the chart; 3 the registry is unavailable.
+//! image, or a chart that is missing or cannot be rendered; 3 the registry is unavailable.
 
 // `launch` combines the image's configuration with the `chart`'s container. `checks` and `java` test it against the
 // `file_system`.
@@ -90,19 +91,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         image.manifest.as_ref().ok_or_else(|| cli::Error::invalid(&context, "it has no manifest"))?;
     let config = source.read_document(&manifest.config).context(&context)?;
     let container = args.chart.as_deref().map(chart::render).transpose()?;
-    let launch = Launch::new(&config, container.as_ref().and_then(|container| container.as_ref().ok()))
-        .invalid(&context)?;
+    let launch = Launch::new(&config, container.as_ref()).invalid(&context)?;
     let files = FileSystem::read(&image).context(&context)?;
 
     let mut findings = vec![checks::entry_point(&target, &launch, &files)];
     let application = java::check(&target, &launch, &files, &mut findings);
-    match &container {
-        Some(Ok(container)) => {
-            findings.push(checks::user(&target, &launch, container));
-            findings.push(checks::port(&target, &launch, container, application.as_ref()));
-        }
-        Some(Err(reason)) => findings.extend(checks::without_chart(&target, reason)),
-        None => {}
+    if let Some(container) = &container {
+        findings.push(checks::user(&target, &launch, container));
+        findings.push(checks::port(&target, &launch, container, application.as_ref()));
     }
     for finding in findings.iter().filter(|finding| matches!(finding.status, Status::Fail | Status::Warn)) {
         let message = format!("{}: {}", finding.check, finding.current.as_deref().unwrap_or(&finding.why));

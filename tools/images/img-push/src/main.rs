@@ -34,7 +34,8 @@
 //! a registry again, so that an image stays signed across an air gap.
 //!
 //! `--sign-key` pushes the image by its digest, signs it as img-sign(1) does, and sets the tag last. So no tag names an
-//! unsigned image, even if the run is killed.
+//! unsigned image, even if the run is killed. A local image is refused if a file or its configuration holds that key, or a
+//! password of `COSIGN_PASSWORD` or `--login` with 16 characters or more. The content of archives is not searched.
 //!
 //! # Exit status
 //! 0 the image is at every destination; 1 a digest is not the expected one (`digest_mismatch`), the tag
@@ -45,6 +46,7 @@
 // `run` opens the source once, then runs one `CopyJob` per destination and combines their results into the
 // exit status.
 mod job;
+mod secrets;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -57,6 +59,7 @@ use image_signatures::PrivateKey;
 use oci::ImageLocation;
 
 use crate::job::CopyJob;
+use crate::secrets::Secret;
 
 #[derive(Parser)]
 #[command(version)]
@@ -110,7 +113,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for destination in &args.destinations {
         registry::check_reference(destination).context("reading arguments")?;
     }
-    let key = read_key(args)?;
+    let (key, secrets) = read_key(args)?.unzip();
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     let source = registries
         .source(&args.source)
@@ -123,6 +126,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             args.source,
             missing_platforms.join(", ")
         ));
+    }
+    // An image of a registry is published already.
+    if let Some(secrets) = secrets.filter(|_| registry::parse_reference(&args.source).is_none()) {
+        secrets::refuse_leak(&source, &secrets)?;
     }
     let attachments = list_attachments(args, &registries, &source)?;
     let mut errors = Vec::new();
@@ -162,7 +169,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     Ok(exit_status)
 }
 
-fn read_key(args: &Args) -> cli::Result<Option<PrivateKey>> {
+/// Returns the signing key, and the secrets that an image must not hold if it is to be signed.
+fn read_key(args: &Args) -> cli::Result<Option<(PrivateKey, Vec<Secret>)>> {
     let Some(source) = &args.sign_key else { return Ok(None) };
     let context = "reading --sign-key";
     if let Some(local) = args.destinations.iter().find(|name| registry::parse_reference(name).is_none()) {
@@ -172,7 +180,14 @@ fn read_key(args: &Args) -> cli::Result<Option<PrivateKey>> {
         ));
     }
     let password = std::env::var("COSIGN_PASSWORD").unwrap_or_default();
-    PrivateKey::parse(&cli::read_secret_bytes(source)?, &password).map(Some).context(context)
+    let content = cli::read_secret_bytes(source)?;
+    let key = PrivateKey::parse(&content, &password).context(context)?;
+
+    let mut passwords = args.registries.passwords()?;
+    passwords.push(password);
+    let mut secrets = vec![Secret::of_key(&content)];
+    secrets.extend(passwords.iter().filter_map(|password| Secret::of_password(password)));
+    Ok(Some((key, secrets)))
 }
 
 /// Lists the signatures and attestations to copy. A source that refuses to list them still yields its image.

@@ -32,7 +32,8 @@
 //! # Several keys
 //! The file for `verify` can hold several public keys, and one signature is enough. A line `repositories:` with
 //! patterns limits the keys after it, up to the next such line. Keys before the first one are trusted everywhere.
-//! tag-watch(1), helm-bump(1) and vulndb-build(1) read the same file.
+//! tag-watch(1), helm-bump(1) and vulndb-build(1) read the same file. For helm-bump, a line `unsigned:` with patterns
+//! names the repositories that need no signature.
 //!
 //! ```text
 //! repositories: registry.lan/shop/* registry.lan/base/java

@@ -75,19 +75,6 @@ pub(crate) fn verdict(
     verdict
 }
 
-/// Counts the findings that escape the policy's limits only because their severity is unknown.
-pub(crate) fn count_unrated(policy: &Policy, findings: &[Vulnerability], now: SystemTime) -> usize {
-    let is_unrated = |vuln: &&Vulnerability| {
-        let rules = if vuln.in_base == Some(true) { &policy.base_rules } else { &policy.app_rules };
-        vuln.finding.status != Status::Pass
-            && vuln.finding.severity == Severity::Unknown
-            && !rules.max_findings.is_empty()
-            && rules.max_findings.iter().all(|(limited, _)| *limited != Severity::Unknown)
-            && matches!(classify(policy, rules, vuln, now), Disposition::Counted(_))
-    };
-    findings.iter().filter(is_unrated).count()
-}
-
 /// Returns the state of the list of exploited vulnerabilities, if it is missing or stale.
 pub(crate) fn exploited_list_gap(coverage: &Coverage, findings: &[Vulnerability]) -> Option<DataState> {
     // Scans by earlier releases show a missing list only in their findings.

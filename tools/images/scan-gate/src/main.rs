@@ -33,12 +33,12 @@
 //!
 //! ```yaml
 //! version: 1
-//! max: {critical: 0, high: 0, unknown: 0}  # how many of a severity may pass; those not named: any number
+//! max: {critical: 0, high: 0, unknown: 0}  # how many of a severity may pass; medium and lower: any, unless named
 //! grace: {critical: 3d, high: 14d}         # does not count yet, from the day there is a fix
 //! only_fixed: true                         # what has no fix does not count
 //! exploited: deny                          # what is known to be exploited never passes; or as_others
 //! incomplete_scan: deny                    # neither does an image with unchecked packages; or warn
-//! base: {max: {critical: 0}}               # other rules for packages of the base image
+//! base: {max: {high: 5}}                   # rules that differ for packages of the base image
 //! waivers:
 //! - {id: CVE-2023-0464, package: openssl, reason: we verify no policies, expires: "2026-09-30"}
 //! ```
@@ -48,8 +48,8 @@
 //!
 //! Malware never passes without a waiver: `max`, `grace` and `only_fixed` do not apply to it.
 //!
-//! A finding of unknown severity may be a critical one. If `max` has limits but none for `unknown`, such
-//! findings pass with a warning that counts them.
+//! A finding of unknown severity may be a critical one. So `max` keeps the limit of 0 for each of the three that it does
+//! not name, and `unknown` has the grace of `high` unless it has its own.
 //!
 //! A waiver needs a reason and an expiry date. It matches any name of a vulnerability, and a package or
 //! its source package. Findings that the scan marks as harmless (VEX) are waived too.
@@ -132,7 +132,6 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             Ok(Record::Finding(vuln)) => findings.push(*vuln),
             Ok(Record::Coverage(coverage)) => {
                 verdicts.push(evaluate::verdict(&policy, &findings, Some(&coverage), now));
-                warn_about_unrated(&coverage.target, evaluate::count_unrated(&policy, &findings, now));
                 warn_about_exploited_list(&policy, &coverage, &findings);
                 warn_about_unknown_base(&policy, &coverage, &findings);
                 findings.clear();
@@ -162,17 +161,6 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         }
     }
     exit_status(&verdicts)
-}
-
-fn warn_about_unrated(target: &str, count: usize) {
-    if count > 0 {
-        cli::warn_with_hint(
-            format!(
-                "{target}: findings of unknown severity, to which no limit of the policy applies: {count}"
-            ),
-            "add `unknown: 0` to `max`, or give vulndb-build a feed that rates them",
-        );
-    }
 }
 
 fn warn_about_unknown_base(policy: &policy::Policy, coverage: &Coverage, findings: &[Vulnerability]) {

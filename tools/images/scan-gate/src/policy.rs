@@ -93,13 +93,25 @@ fn decode_policy(root: &Field) -> Option<Policy> {
 }
 
 fn decode_rules(keys: &mut yaml::MappingReader, default: &Rules) -> Rules {
+    let mut max_findings =
+        keys.optional_or("max", Vec::new(), |f| parse_severity_map(f, |f| f.integer(0..=1_000_000_u64)));
+    for (severity, max) in &default.max_findings {
+        if !max_findings.iter().any(|(named, _)| named == severity) {
+            max_findings.push((*severity, *max));
+        }
+    }
+
+    let mut grace_periods = keys.optional_or("grace", default.grace_periods.clone(), |field| {
+        parse_severity_map(field, decode_duration)
+    });
+    let grace_of = |severity| grace_periods.iter().find(|(named, _)| *named == severity).map(|entry| entry.1);
+    if let (None, Some(grace)) = (grace_of(Severity::Unknown), grace_of(Severity::High)) {
+        grace_periods.push((Severity::Unknown, grace));
+    }
+
     Rules {
-        max_findings: keys.optional_or("max", default.max_findings.clone(), |f| {
-            parse_severity_map(f, |f| f.integer(0..=1_000_000_u64))
-        }),
-        grace_periods: keys.optional_or("grace", default.grace_periods.clone(), |field| {
-            parse_severity_map(field, decode_duration)
-        }),
+        max_findings,
+        grace_periods,
         only_fixed: keys.optional_or("only_fixed", default.only_fixed, Field::boolean),
         allow_exploited: keys
             .optional("exploited", |f| f.one_of(&[("deny", false), ("as_others", true)]))
@@ -146,7 +158,10 @@ mod tests {
     fn base_rules_default_to_the_application_rules() {
         let policy =
             parse("version: 1\nonly_fixed: true\nmax: {high: 3}\nbase: {max: {critical: 1}}\n").unwrap();
-        assert_eq!(policy.base_rules.max_findings, [(Severity::Critical, 1)]);
+        assert_eq!(
+            policy.base_rules.max_findings,
+            [(Severity::Critical, 1), (Severity::High, 3), (Severity::Unknown, 0)]
+        );
         assert!(policy.base_rules.only_fixed);
     }
 
@@ -159,7 +174,8 @@ mod tests {
             problems[0]
         );
         let policy = parse("version: 1\ngrace: {high: 30d}\n").unwrap();
-        assert_eq!(policy.app_rules.grace_periods, [(Severity::High, Duration::from_hours(30 * 24))]);
+        let month = Duration::from_hours(30 * 24);
+        assert_eq!(policy.app_rules.grace_periods, [(Severity::High, month), (Severity::Unknown, month)]);
     }
 
     #[test]

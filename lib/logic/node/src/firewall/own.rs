@@ -96,6 +96,13 @@ impl HostFirewall {
         rules.any(|rule| rule.ports.is_some_and(|(first, last)| (first..=last).contains(&port.first)))
     }
 
+    /// Whether a rule is meant for this port. The one for an unknown pod network has all ports, but admits only the hosts.
+    pub fn has_rule_for(&self, port: PortRange) -> bool {
+        let rules = self.rules.iter().filter(|rule| (rule.protocol == Protocol::Udp) == port.is_udp);
+        let mut ranges = rules.filter_map(|rule| rule.ports).filter(|range| *range != (1, u16::MAX));
+        ranges.any(|(first, last)| (first..=last).contains(&port.first))
+    }
+
     /// Returns the script that replaces the table in one transaction.
     pub fn script(&self) -> String {
         let accepting =

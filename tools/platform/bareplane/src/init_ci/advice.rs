@@ -105,6 +105,12 @@ pub(super) fn about_image(application: &Application, build_file: &Path) {
 
 pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_own_chart: bool) {
     let Runtime { settings, port, .. } = runtime;
+    for name in settings.unreadable_files() {
+        warn_with_hint(
+            format!("{name} cannot be read as YAML, so its port and other settings are unknown"),
+            "check `port` in chart/values.yaml",
+        );
+    }
     if has_own_chart {
         cli::info(
             "the pipeline compares the image's port and user with your chart; check the chart's path in the stage `deploy`",

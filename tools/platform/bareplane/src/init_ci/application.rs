@@ -6,7 +6,7 @@ use cli::{Error, Result};
 
 /// The versions with long-term support, for which there are images.
 const JAVA_VERSIONS: [u32; 5] = [8, 11, 17, 21, 25];
-pub(super) const DEFAULT_JAVA_VERSION: u32 = 21;
+pub(super) const DEFAULT_JAVA_VERSION: u32 = 25;
 /// Words in the path of a module that is rarely the product.
 const SAMPLE_WORDS: [&str; 5] = ["sample", "example", "demo", "test", "benchmark"];
 

@@ -130,8 +130,10 @@ fn java_range(gradle: Option<(u32, u32)>) -> (u32, u32) {
         Some(version) if version < (5, 0) => (8, 8),
         Some(version) if version < (7, 3) => (8, 11),
         Some(version) if version < (8, 5) => (8, 17),
-        Some(version) if version >= (9, 0) => (17, DEFAULT_JAVA_VERSION),
-        _ => (8, DEFAULT_JAVA_VERSION),
+        Some(version) if version < (9, 0) => (8, 21),
+        Some(version) if version < (9, 1) => (17, 21),
+        Some(_) => (17, DEFAULT_JAVA_VERSION),
+        None => (8, DEFAULT_JAVA_VERSION),
     }
 }
 

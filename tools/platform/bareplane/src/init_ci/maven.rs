@@ -21,15 +21,27 @@ pub(super) fn candidates() -> Result<Vec<Application>> {
     let modules = pom::read_modules()?;
     let build_files: Vec<_> = modules.iter().map(|module| module.directory.join("pom.xml")).collect();
     let signs_artifacts = modules.iter().any(Module::signs_artifacts);
+    let enforced_java = build_files.iter().filter_map(|path| enforced_java(&sources::read(path))).max();
     let archives =
         modules.iter().filter(|module| ["jar", "war", "quarkus"].contains(&module.get("packaging").as_str()));
     Ok(archives
-        .map(|module| Application { build_files: build_files.clone(), ..describe(module, signs_artifacts) })
+        .map(|module| Application {
+            build_files: build_files.clone(),
+            ..describe(module, signs_artifacts, enforced_java)
+        })
         .collect())
 }
 
-fn describe(module: &Module, signs_artifacts: bool) -> Application {
-    let java = supported_java(module.java_version().unwrap_or(DEFAULT_JAVA_VERSION));
+/// Returns the oldest Java that the Enforcer of a POM accepts: 11 for `[11,)`, and 8 for `1.8`.
+fn enforced_java(pom: &str) -> Option<u32> {
+    let rule = pom.split_once("<requireJavaVersion>")?.1.split_once("</requireJavaVersion>")?.0;
+    let range = rule.split_once("<version>")?.1.trim_start().trim_start_matches(['[', '(']);
+    sources::leading_number(range.strip_prefix("1.").unwrap_or(range))
+}
+
+fn describe(module: &Module, signs_artifacts: bool, enforced_java: Option<u32>) -> Application {
+    let compiled_for = module.java_version().unwrap_or(DEFAULT_JAVA_VERSION);
+    let java = supported_java(compiled_for.max(enforced_java.unwrap_or_default()));
     let target = module.directory.join("target").display().to_string();
     let (artifact, output, image_path, jar) = if module.is_quarkus() {
         let directory = format!("{target}/quarkus-app");
@@ -51,7 +63,7 @@ fn describe(module: &Module, signs_artifacts: bool) -> Application {
         build_text: sources::read(&module.directory.join("pom.xml")),
         build_files: Vec::new(),
         build: Build {
-            image: format!("maven:3.9-eclipse-temurin-{java}"),
+            image: format!("maven:3.10-eclipse-temurin-{java}"),
             commands: commands(signs_artifacts),
             artifacts: vec![artifact, format!("{target}/maven-archiver")],
             reports: "**/target/*-reports",
@@ -84,5 +96,18 @@ fn find_obstacle(module: &Module) -> Option<(String, &'static str)> {
             format!("no known plugin makes {id} runnable"),
             "add maven-shade-plugin with a main class, or change the ENTRYPOINT of the Dockerfile",
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_lower_bound_of_the_enforcer() {
+        for (range, java) in [("[11,)", Some(11)), ("1.8", Some(8)), ("${java.version}", None)] {
+            let pom = format!("<requireJavaVersion>\n<version>{range}</version></requireJavaVersion>");
+            assert_eq!(enforced_java(&pom), java, "{range}");
+        }
     }
 }
