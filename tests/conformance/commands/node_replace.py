@@ -66,7 +66,7 @@ class NodeReplace(ChangeCommand):
         self.cluster = self.own
 
     def generate(self, rng):
-        optional = {"domain": "dc.test", "options": rng.choice([["--force"], ["--grace", "0"]])}
+        optional = {"domain": "dc.test", "options": rng.choice([["--force", "--if-on", "warn"], ["--grace", "0"]])}
         return {"node": rng.choice(["w1", NODE, "W1.DC.test.", "10.77.0.31"])} | {name: value for name, value in optional.items() if rng.random() < 0.5}
 
     def omit(self, rng, document):

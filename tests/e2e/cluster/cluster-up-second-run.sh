@@ -116,7 +116,7 @@ assert_records 'map(.action) == ["update"]'
 proved "the administrator's kubeconfig is saved privately, once, and never over another cluster's"
 
 touch machines/w2/etc/cgroup-v1
-echo 'apiServer: {extraArgs: [{name: audit-log-maxage, value: "30"}]}' >>extra.yaml
+echo 'apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}' >>extra.yaml
 up 1 nodes,runtime 's/name: lab,/& max_pods: 80,/'
 assert_records '[.[] | select(.status == "fail") | "\(.host) \(.check)"] | sort == ["cp1 kube-apiserver", "cp1 kubelet-config", "w1 kubelet-config", "w2 cgroup"]'
 assert_records 'any(.check == "api" and .status == "unknown")'

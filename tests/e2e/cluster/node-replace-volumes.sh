@@ -12,7 +12,7 @@ control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come
 api_certificate
 PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
 kubectl() { "$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" --cache-dir "$WORK/cache" "$@"; }
-replace() { node-replace "$1" --node "$2" --force --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/$2" "${@:3}" "$PLATFORM"; }
+replace() { node-replace "$1" --node "$2" --force --if-on warn --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/$2" "${@:3}" "$PLATFORM"; }
 claims_are() { [ "$(kubectl get pvc -o 'jsonpath={.items[?(@.status.phase=="Bound")].metadata.name}')" = "$1" ]; }
 attachments_are() { [ "$(kubectl get volumeattachments -o 'jsonpath={.items[*].spec.nodeName}')" = "$1" ]; }
 

@@ -48,7 +48,9 @@ mark_pods_running
 
 PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
 replace() {
-  node-replace "$1" --node "$2" --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/journal-$2" \
+  local off=()
+  [[ " $* " != *" --force "* ]] || off=(--if-on warn) # these hosts have no BMC to ask
+  node-replace "$1" --node "$2" "${off[@]}" --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/journal-$2" \
     --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" "${@:3}" "$PLATFORM"
 }
 members() { etcd_ctl "$E" member list | cut -d, -f3 | tr -d ' ' | sort | xargs; }

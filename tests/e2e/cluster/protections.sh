@@ -58,7 +58,7 @@ added=$(($(tracked) - before))
 set_section "firewall: {open: [{port: 9000-9200/tcp}, {port: 9100/tcp}, {port: 6443/tcp, allow: [10.99.0.0/16]}]}"
 sed -i 's|node_cidrs: .*|node_cidrs: [10.79.3.0/25]|' platform.yaml
 expect 2 up apply nodes
-assert_stderr "9100/tcp has no effect beside firewall.open[0]"
+assert_stderr '9100/tcp has no effect beside firewall.open.0.'
 expect 0 up apply nodes --accept firewall.open.1
 connects w1 9100 || fail "a port of the range is closed"
 { ! connects lb1 6443 && ! connects cp1 6443; } || fail "the API is open to all"

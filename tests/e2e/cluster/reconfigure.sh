@@ -52,7 +52,9 @@ printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyCon
 { ! serves_name && ! proxy_listens; } || fail "the settings are in effect before the change"
 kubectl -n kube-system get configmap kubeadm-config -o json | jq '.data[] |= sub("certSANs:"; "certSANs:\n  - by-hand.test")' | kubectl replace -f -
 expect 1 up --plan --extra proxy.yaml
-[ "$(grep -o 'the upload removes .*' "$ERR" | sort -u)" = "the upload removes apiServer name by-hand.test (present)" ] || fail "not the edit by hand"
+assert_records 'any(.check == "kubeadm-config" and (.why | contains("by-hand.test")))'
+kubectl -n kube-system get configmap kubeadm-config -o json | jq '.data[] |= sub("\n  - by-hand.test"; "")' | kubectl replace -f -
+expect 1 up --plan --extra proxy.yaml
 assert_records 'all(.record | IN("change", "change-summary")) and any(.host == "w1" and .diff == "-maxPods: 110\n+maxPods: 70\n") and any(.target == "daemonset/kube-proxy")'
 [ "$(cluster_fingerprint)" = "$before" ] || fail "the plan has changed a host"
 etcd=$(process_id cp1 etcd)

@@ -300,7 +300,7 @@ class History:
                 row = rows.pop(f"{team.name}/{file}")
                 latest_builds = {build.tag: build for build in environment.builds if build.tag != environment.running.tag}
                 earlier = [str(build) for build in reversed(environment.builds) if latest_builds.get(build.tag) == build]
-                assert (row["tag"], row["digest"], row["earlier"], row["missing"]) == (*environment.running, earlier[:5], []), (row, earlier)
+                assert (row["tag"], row["digest"], row["earlier"], row["missing"]) == (*environment.running, earlier[:5], []), (row, earlier, Path("person", team.name, f"{file}.releases").read_text())
         assert not rows, rows
 
 

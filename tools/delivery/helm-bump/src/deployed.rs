@@ -1,7 +1,7 @@
 //! Finds what an environment has run: the releases that the tip of its deployed branch has held.
 //!
 //! Those are the branch's first parents, as the remote has them. A commit of this clone, of an open request, or inside a
-//! merge has never been the tip.
+//! merge has never been the tip. The exception is the merge of a `git pull`, whose second parent was.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -30,6 +30,8 @@ pub(crate) struct Branch<'a> {
     logs: Vec<PathBuf>,
     /// The oldest first.
     commits: Vec<Commit>,
+    /// The length of the log in each of them.
+    log_sizes: Vec<u64>,
 }
 
 /// Adds a deployment, unless it only repeats or pins the last one.
@@ -89,8 +91,19 @@ impl<'a> Branch<'a> {
         let chart: Vec<_> =
             chart.filter(|other| *other != path && other.starts_with(&repository.root)).collect();
 
-        let commits = repository.first_parents(&tip, &[&own[..], &chart, &logs].concat())?;
-        Ok((!commits.is_empty()).then_some(Self { repository, file, own, chart, logs, commits }))
+        let tips = repository.former_tips(&tip)?;
+        let ids: Vec<_> = tips.iter().map(|commit| commit.id.clone()).collect();
+        let paths = [&logs[..], &own, &chart].concat();
+        let (mut commits, mut log_sizes) = (Vec::new(), Vec::new());
+        let mut before = vec![None; paths.len()];
+        for (commit, blobs) in tips.into_iter().zip(repository.blobs(&ids, &paths)?) {
+            if blobs != before {
+                commits.push(commit);
+                log_sizes.push(blobs[..logs.len()].iter().flatten().map(|blob| blob.size).sum());
+                before = blobs;
+            }
+        }
+        Ok((!commits.is_empty()).then_some(Self { repository, file, own, chart, logs, commits, log_sizes }))
     }
 
     /// Returns what has run, with the withdrawals of the working tree's `log` and those that it has lost or never had.
@@ -196,7 +209,8 @@ impl<'a> Branch<'a> {
             if moved_back.left.iter().all(is_recorded) {
                 continue;
             }
-            let earlier = self.log_at(&format!("{commit}^"))?;
+            let before = self.commits.iter().take_while(|other| other.id != commit).last();
+            let earlier = before.map(|before| self.log_at(&before.id)).transpose()?.unwrap_or_default();
             moved_back.left.iter().for_each(|name| timeline.recover(name, &earlier, time.as_deref()));
         }
         Ok(())
@@ -204,9 +218,7 @@ impl<'a> Branch<'a> {
 
     /// A log only grows, so a commit that shortens it, such as the revert of a rollback, has removed lines.
     fn recover_removed_lines(&self, timeline: &mut Timeline, image: &str) -> cli::Result<()> {
-        let ids: Vec<_> = self.commits.iter().map(|commit| commit.id.clone()).collect();
-        let sizes = self.repository.total_sizes(&ids, &self.logs)?;
-        for (commits, sizes) in self.commits.windows(2).zip(sizes.windows(2)) {
+        for (commits, sizes) in self.commits.windows(2).zip(self.log_sizes.windows(2)) {
             if sizes[1] >= sizes[0] {
                 continue;
             }

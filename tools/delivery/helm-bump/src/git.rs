@@ -1,5 +1,6 @@
 //! Reads earlier versions of files from the Git repository that holds them.
 
+use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,6 +24,25 @@ pub(crate) struct Commit {
     /// The committer's time in RFC 3339.
     pub(crate) time: String,
     pub(crate) is_root: bool,
+}
+
+/// One version of a file.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Blob {
+    id: String,
+    pub(crate) size: u64,
+}
+
+/// Whether `git pull` has merged a branch into its own copy. The remote's tip is then the second parent, and only the
+/// subject shows that. Git names no target that is `main` or `master`.
+fn is_merge_of_pull(subject: &str) -> bool {
+    let pulled = subject.strip_prefix("Merge branch '").and_then(|rest| rest.split_once("' of "));
+    let fetched =
+        || subject.strip_prefix("Merge remote-tracking branch '")?.split_once('/')?.1.split_once('\'');
+    pulled.or_else(fetched).is_some_and(|(source, rest)| match rest.rsplit_once(" into ") {
+        Some((_, target)) => target == source,
+        None => ["main", "master"].contains(&source),
+    })
 }
 
 impl Repository {
@@ -55,28 +75,46 @@ impl Repository {
         Ok([path.to_owned()].into_iter().chain(renames.map(|change| self.root.join(change[1]))).collect())
     }
 
-    /// Returns those first parents of a commit that change one of the files, the oldest first.
-    pub(crate) fn first_parents(&self, tip: &str, paths: &[PathBuf]) -> cli::Result<Vec<Commit>> {
-        let format = ["--no-follow", "--no-show-signature", "--format=%H %ct %P", tip, "--"];
-        let options = ["log", "--first-parent", "--reverse"].into_iter().chain(format).map(Path::new);
-        let paths = paths.iter().map(PathBuf::as_path).filter(|path| path.starts_with(&self.root));
-        let parse = |line: &str| {
-            let mut fields = line.split_whitespace();
-            let id = fields.next()?.to_owned();
+    /// Returns the commits that a branch has had as its tip, the oldest first.
+    pub(crate) fn former_tips(&self, tip: &str) -> cli::Result<Vec<Commit>> {
+        let log = self.run(["log", "--no-show-signature", "--format=%H%x00%ct%x00%P%x00%s", tip, "--"])?;
+        let entries: HashMap<_, _> = log.lines().filter_map(|line| line.split_once('\0')).collect();
+
+        let mut commits = Vec::new();
+        let mut next = Some(tip);
+        while let Some((id, entry)) = next.and_then(|id| entries.get_key_value(id)) {
+            let [seconds, parents, subject] = entry.splitn(3, '\0').collect::<Vec<_>>()[..] else { break };
+            let mut parents = parents.split_whitespace();
+            next = parents.next();
+            if is_merge_of_pull(subject) {
+                next = parents.next().or(next);
+            }
             let time =
-                SystemTime::UNIX_EPOCH + Duration::from_secs(fields.next()?.parse::<u32>().ok()?.into());
-            Some(Commit { id, time: cli::rfc3339(time).to_string(), is_root: fields.next().is_none() })
-        };
-        Ok(self.run(options.chain(paths))?.lines().filter_map(parse).collect())
+                SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.parse::<u32>().unwrap_or(0).into());
+            commits.push(Commit {
+                id: (*id).to_owned(),
+                time: cli::rfc3339(time).to_string(),
+                is_root: next.is_none(),
+            });
+        }
+        commits.reverse();
+        Ok(commits)
     }
 
-    /// Returns for each revision the number of bytes that the files have together.
-    pub(crate) fn total_sizes(&self, revisions: &[String], paths: &[PathBuf]) -> cli::Result<Vec<u64>> {
+    /// Returns for each revision the blob of each file; `None` if it did not exist.
+    pub(crate) fn blobs(
+        &self,
+        revisions: &[String],
+        paths: &[PathBuf],
+    ) -> cli::Result<Vec<Vec<Option<Blob>>>> {
         let output = self.run_with_input(["cat-file", "--batch-check"], self.requests(revisions, paths))?;
-        // The line of a missing object ends with a word.
-        let size_of = |line: &str| line.rsplit(' ').next().and_then(|size| size.parse().ok()).unwrap_or(0);
-        let sizes: Vec<u64> = String::from_utf8_lossy(&output).lines().map(size_of).collect();
-        Ok(sizes.chunks(paths.len()).map(|sizes| sizes.iter().sum()).collect())
+        let parse = |line: &str| {
+            // The line of a missing object ends with a word.
+            let size = line.rsplit(' ').next()?.parse().ok()?;
+            Some(Blob { id: line.split(' ').next()?.to_owned(), size })
+        };
+        let blobs: Vec<_> = String::from_utf8_lossy(&output).lines().map(parse).collect();
+        Ok(blobs.chunks(paths.len()).map(<[_]>::to_vec).collect())
     }
 
     /// Returns the input of `git cat-file` for each file of each revision.
@@ -140,6 +178,26 @@ impl Repository {
             ProcessExit::Signal(_) | ProcessExit::TimedOut => {
                 Err(Error::unavailable(CONTEXT, "git did not finish"))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_pull_of_the_own_branch_swaps_the_parents() {
+        for (subject, is_pull) in [
+            ("Merge branch 'main' of https://git.lan/charts", true),
+            ("Merge branch 'live' of https://git.lan/charts into live", true),
+            ("Merge remote-tracking branch 'origin/main'", true),
+            ("Merge branch 'main' of https://git.lan/charts into live", false),
+            ("Merge remote-tracking branch 'origin/main' into live", false),
+            ("Merge branch 'fix' of https://git.lan/charts", false),
+            ("Merge branch 'main' into 'main'", false),
+        ] {
+            assert_eq!(is_merge_of_pull(subject), is_pull, "{subject}");
         }
     }
 }

@@ -84,8 +84,11 @@
 //! and `superseded` for a release that another replaced before it reached the deployed branch.
 //!
 //! What ran is what the tip of the deployed branch has held: its first parents on the remote, also across a rename. A
-//! commit that is not pushed, an open merge request, or a commit inside a merge does not count. Only for the time before
-//! a repository's first commit, and outside Git, the log's lines do. `release`, `promote` and `rollback` need a complete
+//! commit that is not pushed, an open merge request, or a commit inside a merge does not count. The merge of a `git pull`
+//! is known by Git's own message; its second parent counts. Only for the time before a repository's first commit, and
+//! outside Git, the log's lines do.
+//!
+//! `release`, `promote` and `rollback` need a complete
 //! clone, which chart-push(1) makes.
 //!
 //! Any return to an earlier release withdraws the later ones: by `git revert`, an edit, or an old job that runs again.
