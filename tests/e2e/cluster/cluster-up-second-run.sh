@@ -36,6 +36,7 @@ touch ssh-config
 cat >running.yaml <<END
 version: 1
 cluster: {name: lab, kubernetes: "$KUBERNETES_VERSION", backup: {offsite: off}, certificate_renewal: off, kubelet_certificates: off}
+firewall: off
 network: {node_cidrs: [10.79.5.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16, vips: [10.79.5.100]}
 load_balancing: {vrid: 55, interface: eth0}
 hosts:

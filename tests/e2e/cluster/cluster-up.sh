@@ -176,7 +176,7 @@ assert_converged "the plan still has something" --plan
 proved "the second run: no record, no inode, no time and no daemon changed on any host"
 
 printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'mode: nftables' >"$WORK/proxy.yaml"
-printf '%s\n' 'apiVersion: kubeadm.k8s.io/v1beta4' 'kind: ClusterConfiguration' 'scheduler: {extraArgs: [{name: profiling, value: "false"}]}' >"$WORK/flag.yaml"
+printf '%s\n' 'apiVersion: kubeadm.k8s.io/v1beta4' 'kind: ClusterConfiguration' 'scheduler: {extraArgs: [{name: v, value: "3"}]}' >"$WORK/flag.yaml"
 expect 1 up --part init --extra "$WORK/proxy.yaml" --extra "$WORK/flag.yaml"
 assert_records 'map([.check, .host] | join(" ")) | sort == ([("kube-proxy", "kube-scheduler", "kubeadm-config") + " cp" + ("1", "2", "3")] | sort)'
 expect 1 hosts exec cp2 /opt/bareplane/kubeadm-init plan - <"$WORK/platform.yaml"

@@ -62,7 +62,7 @@ done
 proved "cluster-up reaches the machine that init has reached: by a port, an alias or a jump host"
 
 rm -r guest/run/bareplane
-sed 's/port: 2201/port: 22/' platform.yaml >wrong.yaml
+sed 's/port: 2201/port: 22/; /^firewall:/,/open:/d' platform.yaml >wrong.yaml
 for flow in "cluster-up --part hosts" cluster-reboot "cluster-reboot --commands $BAREPLANE_BIN" cluster-renew "cluster-reset --destroy main" \
   cluster-backup "cluster-bundle --out bundle.tgz" "cluster-kubeconfig --user ann --out ann.conf"; do
   # shellcheck disable=SC2086 # several words

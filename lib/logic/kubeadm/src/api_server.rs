@@ -110,10 +110,12 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
     Ok(())
 }
 
-/// Fails if an extra document sets one of the platform document's flags too. kubeadm would pass both values in
-/// alphabetical order, and the component would take the last.
-pub(crate) fn check_no_repeated_flag(flags: &[(&str, String)], merged_args: &Value) -> Result<()> {
-    let merged_args = merged_args.as_array().map_or(&[][..], Vec::as_slice);
+/// Fails if an extra document gives one of the platform document's flags another value. kubeadm would pass both values
+/// in alphabetical order, and the component would take the last.
+pub(crate) fn merge_repeated_flags(flags: &[(&str, String)], merged_args: &mut Vec<Value>) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    merged_args.retain(|arg| seen.insert([&arg["name"], &arg["value"]].map(Value::to_string)));
+
     for name in flags.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>() {
         let own_count = flags.iter().filter(|(other, _)| *other == name).count();
         if merged_args.iter().filter(|arg| arg["name"] == name).count() > own_count {
@@ -238,6 +240,13 @@ mod tests {
         let volume = "apiServer: {extraVolumes: [{name: a, hostPath: /a, mountPath: /etc/kubernetes/audit}]}";
         assert!(api_server("audit: {}", volume).is_err());
         assert!(api_server("encryption: {}", flag).is_ok() && api_server("encryption: {}", volume).is_ok());
+    }
+
+    #[test]
+    fn an_extra_document_may_repeat_a_flag_with_its_value() {
+        let flag = "apiServer: {extraArgs: [{name: profiling, value: 'false'}]}";
+        let args = api_server("api_server: {flags: {profiling: false}}", flag).unwrap()["extraArgs"].take();
+        assert_eq!(args.as_array().unwrap().iter().filter(|arg| arg["name"] == "profiling").count(), 1);
     }
 
     #[test]

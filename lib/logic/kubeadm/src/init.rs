@@ -128,17 +128,19 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
     ];
     options.extra_configs.iter().try_for_each(|extra| extra.merge_into(&mut configs))?;
     let cluster = &platform.cluster;
-    for (flags, merged_args) in [
+    for (flags, pointer) in [
         (
             flag_list(&platform.node_settings(host).kubelet_flags),
             &configs[0]["nodeRegistration"]["kubeletExtraArgs"],
         ),
-        (api_server::flags(cluster), &configs[1]["apiServer"]["extraArgs"]),
-        (flag_list(&cluster.controller_manager.flags), &configs[1]["controllerManager"]["extraArgs"]),
-        (flag_list(&cluster.scheduler.flags), &configs[1]["scheduler"]["extraArgs"]),
-        (flag_list(&cluster.etcd.flags), &configs[1]["etcd"]["local"]["extraArgs"]),
+        (api_server::flags(cluster), "/apiServer/extraArgs"),
+        (flag_list(&cluster.controller_manager.flags), "/controllerManager/extraArgs"),
+        (flag_list(&cluster.scheduler.flags), "/scheduler/extraArgs"),
+        (flag_list(&cluster.etcd.flags), "/etcd/local/extraArgs"),
     ] {
-        api_server::check_no_repeated_flag(&flags, merged_args)?;
+        if let Some(Value::Array(merged_args)) = configs[1].pointer_mut(pointer) {
+            api_server::merge_repeated_flags(&flags, merged_args)?;
+        }
     }
     api_server::add_volumes(cluster, &mut configs[1])?;
     if cluster.failover == Failover::Fast {
