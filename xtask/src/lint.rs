@@ -69,6 +69,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "fluent",
             "tabular",
             "db-extract",
+            "img-push",
         ],
     ),
     ("jiff", &["record-clean", "cleaner", "event-windows", "pipeline", "log-lines", "bareplane"]),

@@ -128,17 +128,14 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
     ];
     options.extra_configs.iter().try_for_each(|extra| extra.merge_into(&mut configs))?;
     let cluster = &platform.cluster;
-    for (flags, pointer) in [
-        (
-            flag_list(&platform.node_settings(host).kubelet_flags),
-            &configs[0]["nodeRegistration"]["kubeletExtraArgs"],
-        ),
-        (api_server::flags(cluster), "/apiServer/extraArgs"),
-        (flag_list(&cluster.controller_manager.flags), "/controllerManager/extraArgs"),
-        (flag_list(&cluster.scheduler.flags), "/scheduler/extraArgs"),
-        (flag_list(&cluster.etcd.flags), "/etcd/local/extraArgs"),
+    for (flags, document, pointer) in [
+        (flag_list(&platform.node_settings(host).kubelet_flags), 0, "/nodeRegistration/kubeletExtraArgs"),
+        (api_server::flags(cluster), 1, "/apiServer/extraArgs"),
+        (flag_list(&cluster.controller_manager.flags), 1, "/controllerManager/extraArgs"),
+        (flag_list(&cluster.scheduler.flags), 1, "/scheduler/extraArgs"),
+        (flag_list(&cluster.etcd.flags), 1, "/etcd/local/extraArgs"),
     ] {
-        if let Some(Value::Array(merged_args)) = configs[1].pointer_mut(pointer) {
+        if let Some(Value::Array(merged_args)) = configs[document].pointer_mut(pointer) {
             api_server::merge_repeated_flags(&flags, merged_args)?;
         }
     }
