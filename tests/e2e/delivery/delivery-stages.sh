@@ -105,7 +105,7 @@ proved "with a public key, a repeated event does not bring back a reverted relea
 echo "MAVEN=(sh -c 'env >$WORK/environment') CHARTS_OPTIONS=(--token env:CHARTS_TOKEN)" | cat settings - >secret-settings
 jq -n --arg sha "$unreviewed" '{project: "web/mail", ref: "refs/heads/draft", $sha}' |
   CHARTS_TOKEN=secret-1 COSIGN_PASSWORD=secret-2 OWN=plain expect 1 delivery-stages secret-settings
-{ grep -q ^OWN=plain environment && ! grep =secret- environment; } || fail "the build gets a secret, or lacks its own variable"
+{ grep -q ^OWN=plain environment && ! grep '=secret-' environment; } || fail "the build gets a secret, or lacks its own variable"
 proved "the build gets no variable that holds a secret of the pipeline"
 
 echo changed >policy

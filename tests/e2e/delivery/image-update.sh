@@ -30,6 +30,13 @@ jq -n --arg registry "$REGISTRY" --arg work "$WORK" --arg user "$REGISTRY_USER" 
 update() { image-update --settings settings.json "$@"; }
 commits() { git -C charts.git rev-list --count main; }
 
+expect 2 update
+assert_stderr 'no key is trusted for it'
+[ "$(commits)" = 1 ] || fail "an image without a key was released"
+echo 'unsigned: *' >charts/trusted-keys.pem
+git -C charts add . && git -C charts commit -q --amend -m first && git -C charts push -qf origin HEAD:main
+proved "an image is released only with a key, or if it is declared unsigned"
+
 expect 1 update --plan
 [ "$(commits)" = 1 ] || fail "the plan has pushed"
 expect 2 update

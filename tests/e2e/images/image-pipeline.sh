@@ -63,6 +63,6 @@ debian_recipe "$WORK/context" 3.0.11-1~deb12u2
 expect 0 img-build "${access[@]}" -o "$REGISTRY/base:1" "$WORK/context"
 printf 'ARG BASE\nFROM $%s\nUSER 1\n' BASE >"$WORK/Dockerfile.app"
 expect 1 pipeline --file "$WORK/Dockerfile.app" --build-arg "BASE=$REGISTRY/base:1"
-echo 'base: {max: {high: 1}}' >>"$WORK/policy.yaml"
+printf '%s\n' 'base: {max: {high: 1}}' 'exploited: as_others' >>"$WORK/policy.yaml"
 expect 0 pipeline --file "$WORK/Dockerfile.app" --build-arg="BASE=$REGISTRY/base:1"
 proved "the build's options and the policy's rules for the base apply"

@@ -25,7 +25,7 @@ assert_severities() {
   scan "$1"
   assert_records "map(select(.record == \"finding\")) | sort_by(.check) | map(.severity) | join(\" \") == \"${*:2}\""
 }
-gate() { printf 'version: 1\n%b\n' "$2" >policy.yaml && expect "$1" scan-gate --at 2026-06-02T00:00:00Z policy.yaml scan; }
+gate() { printf 'version: 1\nexploited: as_others\n%b\n' "$2" >policy.yaml && expect "$1" scan-gate --at 2026-06-02T00:00:00Z policy.yaml scan; }
 deb() { echo "pkg:deb/${1%-*}/$2@1.0-1?distro=$1&upstream=$2"; }
 rpm() { echo "pkg:rpm/$1/$3@1.0-1?distro=$2&upstream=$3-1.0-1.src.rpm"; }
 

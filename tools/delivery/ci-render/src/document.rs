@@ -139,6 +139,9 @@ impl StageParser {
             }
             parse_deployment(field)
         });
+        // Without a scope, GitLab could give a stage's secrets only to every job.
+        let has_own_scope = deployment.is_none() && !secrets.is_empty();
+        let secret_scope = secret_scope.or_else(|| name.clone().filter(|_| has_own_scope));
         keys.finish();
         Some(Stage {
             name: name?,
@@ -423,7 +426,7 @@ mod tests {
             ("{name: a, run: x, user: root}", "only a container"),
             ("{name: a, run: x, image: alpine, user: 0 --privileged}", "expected USER"),
             ("{name: a, run: x, image: alpine, services: {my_db: redis}}", "host name"),
-            ("{name: a, run: x, deployment: $X}", "name of an environment"),
+            ("{name: a, run: x, deployment: $X, branches: main}", "name of an environment"),
             ("{name: a, run: x, deployment: live}", "every branch"),
             ("{name: a, run: x, deployment: live, branches: main, secret_scope: b}", "is its `deployment`"),
             ("{name: a, run: x, secrets: {A: {login: a}, A_USER: b}}", "two secrets set A_USER"),

@@ -6,9 +6,9 @@
 //! To render a pipeline, and to check in CI that the file is up to date:
 //!
 //! ```console
-//! $ ci-render --target jenkins --out Jenkinsfile ci.yaml && grep -c "stage('" Jenkinsfile
-//! 4
-//! $ ci-render --target jenkins --check Jenkinsfile ci.yaml && echo the same
+//! $ ci-render --target jenkins --out Jenkinsfile ci.yaml
+//! ci-render: stage deploy: its deployments wait for each other with the plugin Lockable Resources
+//! $ ci-render --target jenkins --check Jenkinsfile ci.yaml 2>/dev/null && echo the same
 //! the same
 //! $ ci-render --target gitlab ci.yaml | grep '^stages:'
 //! stages: [build, test, image, deploy]
@@ -52,6 +52,7 @@
 //! - `approval`: if `true`, the stage and all later ones wait until a person starts it.
 //! - `deployment`: the environment that the stage deploys to, such as `production`. It needs `branches` or `tags`.
 //! - `secret_scope`: in GitLab, the environment scope of the secrets of a stage that deploys nothing, such as `signing`.
+//!   The default is the stage's name.
 //!
 //! ```yaml
 //! workspace: fresh

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::child::{self, Output};
 use crate::settings::Task;
 
+/// The file at the root of the clone by which helm-bump checks a release.
+const KEYS_FILE: &str = "trusted-keys.pem";
 const MAX_JOB_BYTES: u64 = 16 << 20;
 
 /// The input of an edit.
@@ -133,6 +135,20 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
     let next = next_release(task, &running, &choice);
     if next == running && (!has_history || choice.held_back.is_empty()) {
         return Ok(Outcome::Status(status));
+    }
+    if next != running && !task.has_key && !Path::new(KEYS_FILE).exists() {
+        cli::warn_with_hint(
+            format!(
+                "{}: {} is not released: no key is trusted for it",
+                task.file,
+                next.reference(&task.image)
+            ),
+            format!(
+                "give it a `public_key`, or commit {KEYS_FILE} with its key or the line `unsigned: {}`",
+                task.image
+            ),
+        );
+        return Ok(Outcome::Status(2));
     }
     if !has_history {
         return Ok(Outcome::NeedsHistory);

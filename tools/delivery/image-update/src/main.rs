@@ -14,8 +14,9 @@
 //! chart-push(1) pushes one commit for all images. It prints the records of chart-push. An image that fails does not hold
 //! up the others.
 //!
-//! A digest is updated with its tag, and never removed; the strategy `digest` adds one. With a `public_key`, only an
-//! image that verifies is committed, with its digest. So a rebuild under the running tag is deployed too.
+//! Each release is committed with its digest. It must be signed by a key of `public_key`, or else of `trusted-keys.pem`
+//! in the repository of charts, unless a line `unsigned:` of that file names it. With a `public_key`, a rebuild under the
+//! running tag is deployed too.
 //!
 //! # Withdrawn releases
 //! A release that a person has taken out, by `helm-bump rollback`, `git revert` or an edit, never comes back: not as a

@@ -23,8 +23,7 @@ pub(crate) fn verdict(
         digest: coverage.and_then(|coverage| coverage.digest.clone()),
         pass: None,
         error: incomplete_reason(coverage, findings.len()).or_else(|| {
-            let gap =
-                exploited_list_gap(coverage?, findings).filter(|_| policy.has_exploited_rule(Some(false)));
+            let gap = exploited_list_gap(policy, coverage?, findings);
             gap.map(|gap| if gap == DataState::None { "no_data" } else { "stale_data" }.to_owned())
         }),
         violations: Vec::new(),
@@ -75,8 +74,18 @@ pub(crate) fn verdict(
     verdict
 }
 
-/// Returns the state of the list of exploited vulnerabilities, if it is missing or stale.
-pub(crate) fn exploited_list_gap(coverage: &Coverage, findings: &[Vulnerability]) -> Option<DataState> {
+/// Returns the state of the list of exploited vulnerabilities, if the policy needs it and it is missing or stale.
+pub(crate) fn exploited_list_gap(
+    policy: &Policy,
+    coverage: &Coverage,
+    findings: &[Vulnerability],
+) -> Option<DataState> {
+    // By default only a finding can be affected.
+    let has_findings = findings.iter().any(|vuln| vuln.finding.status != Status::Pass);
+    if !(policy.has_exploited_rule(Some(false)) || policy.has_exploited_rule(None) && has_findings) {
+        return None;
+    }
+
     // Scans by earlier releases show a missing list only in their findings.
     let from_findings = || findings.iter().any(|vuln| vuln.exploited.is_none()).then_some(DataState::None);
     coverage.exploited_data.or_else(from_findings).filter(|state| *state != DataState::Ok)
@@ -298,9 +307,9 @@ mod tests {
     fn base_image_findings_use_the_base_rules() {
         let mut vuln = finding("CVE-1", Severity::High);
         vuln.in_base = Some(true);
-        assert_eq!(verdict_for("base: {max: {critical: 0}}\n", &[vuln.clone()]).pass, Some(true));
+        assert_eq!(verdict_for("base: {max: {high: 1}}\n", &[vuln.clone()]).pass, Some(true));
         vuln.in_base = Some(false);
-        assert_eq!(verdict_for("base: {max: {critical: 0}}\n", &[vuln]).pass, Some(false));
+        assert_eq!(verdict_for("base: {max: {high: 1}}\n", &[vuln]).pass, Some(false));
     }
 
     #[test]

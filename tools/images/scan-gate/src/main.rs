@@ -58,9 +58,9 @@
 //! An incomplete scan does not pass:
 //!
 //! - `truncated`: the last record of img-scan is missing, or names another number of findings
-//! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked, or the policy says `exploited: deny`
-//!   and the database has no current list (without that key, a warning). `incomplete_scan` (or `unjudged`) in the
-//!   policy can decide these cases
+//! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked, or the database has no current list of
+//!   exploited vulnerabilities while the image has findings or the policy says `exploited: deny`. `incomplete_scan` (or
+//!   `unjudged`) in the policy can decide these cases
 //!
 //! It can still fail for the findings it has.
 //!
@@ -174,10 +174,7 @@ fn warn_about_unknown_base(policy: &policy::Policy, coverage: &Coverage, finding
 }
 
 fn warn_about_exploited_list(policy: &policy::Policy, coverage: &Coverage, findings: &[Vulnerability]) {
-    // By default only a finding can be affected.
-    let needs_list =
-        policy.has_exploited_rule(Some(false)) || policy.has_exploited_rule(None) && !findings.is_empty();
-    if let Some(gap) = evaluate::exploited_list_gap(coverage, findings).filter(|_| needs_list) {
+    if let Some(gap) = evaluate::exploited_list_gap(policy, coverage, findings) {
         let state = if gap == DataState::None { "missing" } else { "too old, or has no date" };
         cli::warn_with_hint(
             format!("{}: the database's list of exploited vulnerabilities is {state}", coverage.target),
