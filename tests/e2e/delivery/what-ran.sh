@@ -82,4 +82,6 @@ for _ in first again; do expect 0 helm-bump rollback --image "$image" basket/val
 git commit -qam rollback && git push -q && cd "$WORK"
 assert_runs main 1.0.0
 expect 0 bump main release 1.5.0
+as_person main revert --no-edit HEAD
+expect 1 bump main release 1.5.0
 proved "a full disk changes nothing, a retry gives the same result, and a commit that was not pushed has not run"

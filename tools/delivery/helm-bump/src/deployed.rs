@@ -55,23 +55,6 @@ pub(crate) fn by_log(log: &Log, image: &str) -> Vec<Deployment> {
     ran
 }
 
-/// Leaves out each release that the next one replaced before both were pushed, or merged by a fast-forward.
-fn without_superseded(commits: &[Deployment], log: &Log, image: &str) -> Vec<Deployment> {
-    let mut events = log.events_of_repository(image);
-    events.retain(|event| !matches!(event.action, Action::Withdrawn | Action::Allowed));
-    let replacements = events.windows(2).filter(|pair| pair[0].action == Action::Superseded);
-    let replacements: HashSet<_> = replacements.map(|pair| (&pair[0].release, &pair[1].release)).collect();
-
-    let mut ran = Vec::new();
-    for (index, deployment) in commits.iter().enumerate() {
-        let next = commits.get(index + 1);
-        if !next.is_some_and(|next| replacements.contains(&(&deployment.release, &next.release))) {
-            add(&mut ran, deployment.clone());
-        }
-    }
-    ran
-}
-
 impl<'a> Branch<'a> {
     /// Returns `None` if the branch has never had the file.
     pub(crate) fn open(
@@ -161,7 +144,38 @@ impl<'a> Branch<'a> {
                 }
             }
         }
-        Ok(without_superseded(&ran, log, &name))
+        self.without_superseded(&ran, log, &name)
+    }
+
+    /// Leaves out each release that the next one replaced before both were pushed, or merged by a fast-forward.
+    fn without_superseded(
+        &self,
+        candidates: &[Deployment],
+        log: &Log,
+        image: &str,
+    ) -> cli::Result<Vec<Deployment>> {
+        let superseded = |log: &Log| -> Vec<Release> {
+            let events = log.events_of_repository(image).into_iter();
+            events.filter(|event| event.action == Action::Superseded).map(|event| event.release).collect()
+        };
+        let count_at = |commit: &str, release: &Release| {
+            self.log_at(commit).map(|log| superseded(&log).iter().filter(|other| *other == release).count())
+        };
+
+        let suspects: HashSet<_> = superseded(log).into_iter().collect();
+        let mut ran = Vec::new();
+        for (index, deployment) in candidates.iter().enumerate() {
+            let next = candidates.get(index + 1).and_then(|next| next.commit.as_ref());
+            // The same release may have run at another time, so the next commit must be the one that says so.
+            if suspects.contains(&deployment.release)
+                && let (Some(own), Some(next)) = (&deployment.commit, next)
+                && count_at(next, &deployment.release)? > count_at(own, &deployment.release)?
+            {
+                continue;
+            }
+            add(&mut ran, deployment.clone());
+        }
+        Ok(ran)
     }
 
     /// Returns a digest of the texts, without the chart's own version, which each release of any environment raises.
