@@ -252,7 +252,7 @@ class History:
     def squash_history(self, _: Team) -> None:
         """Replaces the history by one commit. A revert that no log has recorded exists only in that history."""
         self.deliver(self.teams[0])
-        if any(STAGING in team.unrecorded for team in self.teams):
+        if any(team.unrecorded for team in self.teams):
             return
         self.check()
         git("person", "reset", "-q", "--hard", git("person", "commit-tree", "-m", "Start again", "HEAD^{tree}"))

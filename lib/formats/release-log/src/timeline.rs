@@ -137,19 +137,19 @@ impl Timeline {
 
     /// Returns each move back to an earlier release among the deployments.
     pub fn returns(&self) -> Vec<Return> {
-        self.returns_among(self.ran.iter().map(|deployment| &deployment.release))
+        self.replay(None).1
     }
 
     /// Returns the names of the releases that a move to this one withdraws.
     pub fn left_by(&self, release: &Release) -> Vec<Release> {
-        let releases = self.ran.iter().map(|deployment| &deployment.release).chain([release]);
-        let last = self.returns_among(releases).pop();
+        let last = self.replay(Some(release)).1.pop();
         last.filter(|last| last.index == self.ran.len()).map_or_default(|last| last.left)
     }
 
     /// Returns the releases to roll back to, the latest first: all other builds, or only those of other versions.
     pub fn earlier(&self, includes_same_version: bool) -> Vec<&Release> {
-        let mut releases = self.ran.iter().rev().map(|deployment| &deployment.release);
+        // A release that was left by a return lies ahead, even once it is allowed.
+        let mut releases = self.replay(None).0.into_iter().rev();
         let Some(running) = releases.next() else { return Vec::new() };
         let mut left_builds = vec![running];
         if !includes_same_version && !self.has_moving_tag(running) {
@@ -162,13 +162,12 @@ impl Timeline {
                 .iter()
                 .any(|left| *left == other || left.digest.is_some() && left.digest == other.digest)
         };
-        let mut listed = HashSet::new();
-        releases
-            .filter(|other| !is_left(other) && self.withdrawal_of(other).is_none() && listed.insert(*other))
-            .collect()
+        releases.filter(|other| !is_left(other) && self.withdrawal_of(other).is_none()).collect()
     }
 
-    fn returns_among<'a>(&self, releases: impl Iterator<Item = &'a Release>) -> Vec<Return> {
+    /// Follows the deployments and a `next` one. Returns the releases that no return has left, and the returns.
+    fn replay<'a>(&'a self, next: Option<&'a Release>) -> (Vec<&'a Release>, Vec<Return>) {
+        let releases = self.ran.iter().map(|deployment| &deployment.release).chain(next);
         let mut standing: Vec<&Release> = Vec::new();
         let mut tags = HashSet::new();
         let mut returns = Vec::new();
@@ -181,6 +180,9 @@ impl Timeline {
             };
 
             let later = standing.split_off(position + 1);
+            if release.digest.is_some() {
+                standing[position] = release;
+            }
             // A whole version goes, unless its tag moves or an earlier build of it stays.
             let to_name = |left: &Release| {
                 let is_one_build =
@@ -189,7 +191,7 @@ impl Timeline {
             };
             returns.push(Return { index, left: later.into_iter().map(to_name).collect() });
         }
-        returns
+        (standing, returns)
     }
 
     /// Returns false if the event changes nothing. Only `Allowed` ends a withdrawal.
@@ -285,6 +287,12 @@ mod tests {
             timeline.recover(&release("2"), &log(earlier), None);
             assert_eq!(is_withdrawn(&timeline, "2@b"), is_recovered);
         }
+    }
+
+    #[test]
+    fn a_rollback_never_goes_forward_to_an_allowed_release() {
+        let timeline = timeline("1@a 2@b 3@c 2@b", &["withdrawn r.lan/a:3", "allowed r.lan/a:3"]);
+        assert_eq!(timeline.earlier(false), [&release("1@a")]);
     }
 
     #[test]
