@@ -105,6 +105,7 @@ hosts exec w1 nft delete table inet bareplane_host
 expect 1 client bareplane status --ssh-config "$LAB_SSH_CONFIG" --commands /opt/bareplane --timeout 30s platform.yaml
 assert_records 'map(select(.check == "firewall").target) == ["w1"]'
 set_section 'firewall: off'
+set_section 'accept: [load_balancing.listeners.0.allow]'
 expect 1 up apply nodes
 expect 0 up apply nodes --accept firewall
 connects cp1 2380 || fail "the firewall stays although it is off"
