@@ -20,7 +20,7 @@ CLUSTER_SETTINGS = {
     "scheduler": [{"flags": {"bind-address": "0.0.0.0"}}, {"flags": {"v": 2}}],
     "etcd": [{"flags": {"quota-backend-bytes": 8589934592}}],
     "kubelet": [{"flags": {"housekeeping-interval": "15s"}}, {"flags": {"v": 2}}],
-    "audit": [{}, {"level": "request"}, {"policy": {"rules": [{"level": "None"}]}, "log_path": "-"}],
+    "audit": ["off", {"level": "request"}, {"policy": {"rules": [{"level": "None"}]}, "log_path": "-"}],
     "oidc": [{"issuer_url": "https://id.test", "client_id": "a", "required_claims": {"a": "b", "c": "d"}}],
 }
 KUBELET_EXTRAS = [{"serializeImagePulls": False}, {"shutdownGracePeriod": "2m"}]
