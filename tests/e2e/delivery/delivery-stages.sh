@@ -12,16 +12,22 @@ cd "$WORK"
 mkdir bin copy && cp "$ROOT/scripts/delivery-stages" copy
 PATH=$WORK/copy:$WORK/bin:$BAREPLANE_BIN:$PATH
 for command in junit-gate lint-gate rollout-check; do ln -s "$(type -P true)" bin/$command; done
-cat >bin/image-pipeline <<'END'
-#!/bin/sh
-grep -qx "the operator's" "$4" || { echo "$4 is $(cat "$4")" >&2 && exit 2; }
-echo '{"record": "push", "digest": "sha256:'"$(printf %064d 1)"'"}'
+registry_plain "$WORK"
+signing_keys own
+cat >bin/image-pipeline <<END
+#!/bin/bash
+grep -qx "the operator's" "\$4" || { echo "\$4 is \$(cat "\$4")" >&2 && exit 2; }
+img-push --sign-key "$WORK/own.key" "$ROOT/tests/fixtures/examples/images/app" "\${@: -2:1}"
 END
 cat >bin/tag-watch <<'END'
 #!/bin/bash
 jq -n --arg tag "${NEWEST:-${1##*:}}" '{selected: $tag}'
 END
-chmod +x bin/{image-pipeline,tag-watch}
+cat >bin/img-check <<'END'
+#!/bin/sh
+! grep misfit "$2/values.yaml" >&2 && [ -f "$2/Chart.yaml" ]
+END
+chmod +x bin/{image-pipeline,tag-watch,img-check}
 
 git init -q -b trunk sources/web/mail.git
 echo "the operator's" >policy
@@ -32,14 +38,14 @@ git -C sources/web/mail.git switch -qc draft
 unreviewed=$(commit unreviewed)
 git -C sources/web/mail.git switch -q trunk
 git init -q -b main seed && mkdir -p seed/web/mail
-echo 'image: images.lan/web/mail:0.9.0' >seed/web/mail/values.yaml
+echo "image: $PLAIN_REGISTRY/web/mail:0.9.0" >seed/web/mail/values.yaml
 echo '{apiVersion: v2, name: mail, version: 1.0.0, appVersion: 0.9.0}' >seed/web/mail/Chart.yaml
 git -C seed add . && git -C seed commit -qm start && git clone -q --bare seed charts.git
-echo "SOURCES=$WORK/sources IMAGES=images.lan CHARTS=$WORK/charts.git DB=db POLICY=policy KEY=key MAVEN=(true) REPORTS=reports" >settings
+echo "SOURCES=$WORK/sources IMAGES=$PLAIN_REGISTRY CHARTS=$WORK/charts.git DB=db POLICY=policy KEY=key MAVEN=(true) REPORTS=reports" >settings
 
 # send_event REF COMMIT: runs delivery-stages for a webhook event.
 send_event() { jq -n --arg ref "$1" --arg sha "$2" '{project: "web/mail", $ref, $sha} | map_values(select(. != ""))' | delivery-stages settings; }
-assert_chart_version() { [ "$(git -C charts.git show main:web/mail/values.yaml | cut -d@ -f1)" = "image: images.lan/web/mail:$1" ] || fail "the chart does not have $1"; }
+assert_chart_version() { [ "$(git -C charts.git show main:web/mail/values.yaml | cut -d@ -f1)" = "image: $PLAIN_REGISTRY/web/mail:$1" ] || fail "the chart does not have $1"; }
 
 for ref in refs/merge-requests/4/head refs/heads/draft refs/tags/trunk refs/heads/trunk ''; do
   expect 0 send_event "$ref" "$unreviewed"
@@ -62,6 +68,18 @@ echo BRANCH=draft >>settings
 expect 0 send_event refs/heads/draft "$unreviewed"
 assert_chart_version 1.0.3
 proved "a push of the branch is delivered, and a stray newer image does not stop it silently"
+
+git init -q -b main job && git -C job commit -q --allow-empty -m start && cp policy job
+echo "PROJECT=web/mail VERSION=git-a1 CHARTS=$WORK/jobs.git" | cat settings - >job/delivery.conf
+git clone -q --bare charts.git jobs.git
+for stage in gates image deploy; do expect 0 env -C job delivery-stages --stage $stage delivery.conf; done
+git clone -q jobs.git changed
+grep -q :git-a1@ changed/web/mail/values.yaml || fail "the stages have not committed the release"
+echo '# misfit' >>changed/web/mail/values.yaml && git -C changed commit -qam misfit && git -C changed push -q
+echo VERSION=git-b2 >>job/delivery.conf
+expect 1 env -C job delivery-stages --stage deploy delivery.conf
+[ "$(git -C jobs.git log -1 --format=%s)" = misfit ] || fail "an image that does not fit the deployed chart was committed"
+proved "a CI system runs the same stages, and the chart that is checked is the one that is deployed"
 
 rm bin/junit-gate
 # build_reports FAILING: Maven writes reports for a module and for a project of an integration test.
@@ -88,25 +106,25 @@ assert_stderr 'the JVM of the tests has crashed'
 mv bin/passing-maven bin/maven
 proved "a crashed JVM or a module's failed test stops the delivery, but not that of a project in a build directory"
 
-registry_plain "$WORK"
-signing_keys own
-cp settings plain-settings && cp bin/image-pipeline plain-pipeline
-echo "IMAGES=$PLAIN_REGISTRY PUBLIC_KEY=own.pub CHARTS=$WORK/signed.git" >>settings
-printf '#!/bin/bash\nimg-push --sign-key own.key %q "${@: -2:1}"\n' "$ROOT/tests/fixtures/examples/images/app" >bin/image-pipeline
-sed -i "s|images.lan|$PLAIN_REGISTRY|" seed/web/mail/values.yaml
-git -C seed commit -qam registry && git clone -q --bare seed signed.git
+cp settings plain-settings
+echo "PUBLIC_KEY=own.pub CHARTS=$WORK/signed.git" >>settings
+git clone -q --bare seed signed.git
 expect 0 send_event refs/heads/draft "$unreviewed"
 git clone -q signed.git person && git -C person revert --no-edit HEAD >/dev/null && git -C person push -q
 expect 1 send_event refs/heads/draft "$unreviewed"
 grep -q '1.0.3 is withdrawn' "reports/$unreviewed/charts.log" || fail "another reason: $(cat "reports/$unreviewed/charts.log")"
-mv plain-settings settings && mv plain-pipeline bin/image-pipeline
+mv plain-settings settings
 proved "with a public key, a repeated event does not bring back a reverted release"
 
-echo "MAVEN=(sh -c 'env >$WORK/environment') CHARTS_OPTIONS=(--token env:CHARTS_TOKEN)" | cat settings - >secret-settings
+echo '=secret-3' | tee key kubeconfig >password
+cat settings - >secret-settings <<END
+MAVEN=(sh -c 'env >$WORK/environment; cat $WORK/key $WORK/kubeconfig $WORK/password >>$WORK/environment')
+CHARTS_OPTIONS=(--token env:CHARTS_TOKEN) CLUSTER_OPTIONS=(--kubeconfig kubeconfig) REGISTRY_OPTIONS=(--login ci@$PLAIN_REGISTRY=file:password)
+END
 jq -n --arg sha "$unreviewed" '{project: "web/mail", ref: "refs/heads/draft", $sha}' |
   CHARTS_TOKEN=secret-1 COSIGN_PASSWORD=secret-2 OWN=plain expect 1 delivery-stages secret-settings
 { grep -q ^OWN=plain environment && ! grep '=secret-' environment; } || fail "the build gets a secret, or lacks its own variable"
-proved "the build gets no variable that holds a secret of the pipeline"
+proved "the build gets no variable and no file that holds a secret of the pipeline"
 
 echo changed >policy
 expect 2 send_event refs/heads/draft "$unreviewed"

@@ -54,7 +54,7 @@ jq -n --rawfile key cosign.key --rawfile kubeconfig ci.conf --rawfile logins con
      CHARTS_TOKEN: {values: {production: "charts-secret"}}, KUBECONFIG: file("production"; $kubeconfig)}}' >secrets.json
 # The pipeline must get its secrets from the CI system.
 export -n REGISTRY_PASSWORD KUBECONFIG
-export HELPER_IMAGE=maven:3.10-eclipse-temurin-17 DOCKER_CONFIG=$WORK/no-logins
+export HELPER_IMAGE=maven:3.10-eclipse-temurin-25 DOCKER_CONFIG=$WORK/no-logins
 render() { ci-render --target gitlab --out "$1/.gitlab-ci.yml" "$1/ci.yaml" && ci-render --target jenkins --out "$1/Jenkinsfile" "$1/ci.yaml"; }
 
 create_repository basket
@@ -67,7 +67,7 @@ cp "$ROOT/tests/fixtures/examples/basket/src/main/java/shop/Server.java" basket/
 jar_plugin='<artifactId>maven-jar-plugin</artifactId><configuration><archive><manifest><mainClass>shop.Server</mainClass></manifest></archive></configuration>'
 sed -i "s|<plugins>|&<plugin>$jar_plugin</plugin>|" basket/pom.xml
 expect 0 env -C basket bareplane init ci
-diff <(guide 'From a Java' dockerfile; guide 'From a Java' yaml) <(grep -hv '^#' basket/{Dockerfile,ci.yaml}) || fail "the guide shows other files"
+diff <(for kind in dockerfile yaml ini; do guide 'From a Java' $kind; done) <(grep -hv '^#' basket/{Dockerfile,ci.yaml,delivery.conf}) || fail "the guide shows other files"
 helm template basket/chart | expect 0 kubectl create --dry-run=server -f -
 render basket
 commit_and_push basket "a test fails"

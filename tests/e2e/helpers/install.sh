@@ -103,7 +103,7 @@ proved "the CI image gets an SBOM, and is scanned, pushed and signed"
 # The jobs of the GitLab template's header and the example's stages, in a project as Maven leaves it.
 mkdir -p "$WORK"/project/target/surefire-reports && cd "$WORK/project"
 echo '<testsuite name="a" tests="1"><testcase classname="a" name="b"/></testsuite>' >target/surefire-reports/TEST-a.xml
-cp "$ROOT"/tests/fixtures/examples/{scan-policy.yaml,scan.ndjson} .
+cp "$ROOT"/tests/fixtures/examples/{scan-policy.yaml,scan.ndjson,delivery.conf} .
 install -D "$WORK/ca.crt" "$WORK/certificates/ca.crt"
 container=$(buildah from --quiet --cert-dir "$WORK/certificates" --authfile "$WORK/config.json" "docker://$REGISTRY/bareplane:1")
 in_image() { buildah run --volume "$PWD:/project" --workingdir /project "$container" sh -ec "$1"; }
@@ -112,10 +112,10 @@ template_job() {
     python3 -c 'import sys, yaml; print(*yaml.safe_load(sys.stdin), sep=" && ")'
 }
 stages() { python3 -c 'import sys, yaml; print(*(stage["run"] for stage in yaml.safe_load(sys.stdin)["stages"] if stage["name"] in sys.argv), sep="\n")' "$@" <"$ROOT/tests/fixtures/examples/ci.yaml"; }
-expect 0 in_image "$(template_job gate) && $(stages test) && git --version && buildah --version && image-pipeline --version && chart-push --version"
+expect 0 in_image "export CI_COMMIT_SHA=a1 CI_COMMIT_SHORT_SHA=a1 && $(template_job gate) && $(stages gates) && git --version && buildah --version && image-pipeline --version && chart-push --version"
 expect 1 in_image "$(template_job scan)"
 assert_stderr "upgrade th"
-stages test image deploy | expect 0 pipe-check
+stages gates image deploy | expect 0 pipe-check
 proved "the CI image runs the template's jobs and the example's gate"
 
 DPKG_DEB_COMPRESSOR_TYPE=none expect 0 "$ROOT/scripts/release" --key "$WORK/key.pem" --arch "$(dpkg --print-architecture)" --package bareplane-common "$WORK/release"

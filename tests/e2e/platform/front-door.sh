@@ -26,6 +26,7 @@ done 3< <(grep -v '^#' "$ROOT/scripts/flows")
 proved "every command and flow is listed, runs through bareplane, and has a version"
 
 for document in platform pipeline ci; do expect 0 bareplane init $document; done
+for file in ci.yaml delivery.conf; do cmp $file "$ROOT/tests/fixtures/examples/$file" || fail "the example $file is not that of init"; done
 expect 0 net-plan check platform.yaml
 expect 0 dag-render pipeline.yaml
 expect 0 ci-render --target jenkins ci.yaml
@@ -49,6 +50,23 @@ for text in temurin:25-jre PROJECT_VERSION=2.1 'server/target/Web_API-${PROJECT_
 done
 [ "$(cat project/scan-policy.yaml)" = own ] || fail "the policy was replaced"
 proved "init ci completes a Maven project for the module that is an application"
+
+mkdir -p project/{mail/src/main/java,.mvn} && echo -Drevision=3.0 >project/.mvn/maven.config
+sed -i 's|<module>model</module>|&<module>mail</module>|' project/pom.xml
+echo '<project><artifactId>mail</artifactId></project>' >project/mail/pom.xml
+echo 'import io.dropwizard.core.Application; class Mail { public static void main(String[] args) {} }' >project/mail/src/main/java/Mail.java
+printf 'server:\n  applicationConnectors:\n    - {type: http, port: 8025}\n' >project/mail/mail.yml
+sha256sum project/{Dockerfile,delivery.conf,chart/values.yaml} >first-service
+expect 0 env -C project "$BAREPLANE_BIN/bareplane" init ci --name mail
+expect 2 env -C project "$BAREPLANE_BIN/bareplane" init ci --name mail
+expect 0 sha256sum --check first-service
+for text in 'COPY mail/target/mail-' PROJECT_VERSION=3.0 'COPY mail/mail.yml /app/config.yml' 'CMD ["server", "/app/config.yml"]' 'port: 8025' \
+  PROJECT=shop/mail '--file mail.Dockerfile'; do
+  grep -qF -e "$text" project/{mail.Dockerfile,delivery-mail.conf,chart-mail/values.yaml} || fail "init ci has not written $text"
+done
+expect 0 ci-render --target gitlab project/ci.yaml
+grep -qxF 'stages: [build, gates, image, deploy, build-mail, gates-mail, image-mail, deploy-mail]' "$OUT" || fail "other stages"
+proved "a second service gets files and stages of its own, and Dropwizard its arguments"
 
 mkdir -p gradle-project/{core,web,samples/web}/src/main/{java,resources}
 echo "rootProject.name = 'shop'

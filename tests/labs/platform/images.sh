@@ -79,7 +79,7 @@ publish_images() (
   jlink --add-modules jdk.httpserver --no-header-files --no-man-pages --output root/opt/java
   add_programs root sh
   cp -L /usr/lib/x86_64-linux-gnu/lib{stdc++.so.6,m.so.6,gcc_s.so.1,z.so.1,dl.so.2,pthread.so.0,rt.so.1} root/usr/lib/x86_64-linux-gnu
-  push_image library/eclipse-temurin:21-jre java root
+  push_image library/eclipse-temurin:25-jre java root
   cd .. && rm -r images
 )
 

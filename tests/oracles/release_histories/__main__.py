@@ -5,6 +5,7 @@
 A round has every event at least once, in a random order.
 """
 
+import copy
 import json
 import random
 import subprocess
@@ -163,11 +164,13 @@ class History:
         target.promote(build)
 
     def rollback(self, team: Team) -> None:
+        self.roll_back_file(team, self.rng.choice([STAGING, *FILES]))
+
+    def roll_back_file(self, team: Team, file: str) -> None:
         """Two people roll back the same release at once, and a third does so afterwards."""
-        file = self.rng.choice([STAGING, *FILES])
         environment = team.environments[file]
         arguments = self.arguments(team, file, f":{environment.running.tag}")
-        target = team.observers[file].last_good_digest(environment.withdrawn | {environment.running.tag})
+        target = team.observers[file].roll_back()
         environment.roll_back()
 
         def roll_back(_: int) -> None:
@@ -187,7 +190,7 @@ class History:
         self.release(team)
         self.check()
         staging = team.environments[STAGING]
-        target = team.observers[STAGING].last_good_digest(staging.withdrawn | {staging.running.tag})
+        target = team.observers[STAGING].roll_back()
         team.publish(team.next_tag())
         options = ("--merge-request",)
         site.helm_bump("release", *self.arguments(team, STAGING, f":{team.builds[-1]}"), push_options=options)
@@ -198,6 +201,38 @@ class History:
         assert team.observers[STAGING].seen[-1][1] == target, f"{STAGING} has not returned to {target}"
         self.note_commit(team, STAGING, is_revertible=False)
         self.deliver(team)
+
+    def branch_of_an_environment(self, team: Team) -> None:
+        """Another cluster deploys a branch, which gets two releases at once. Only the second one runs there."""
+        observer = copy.deepcopy(team.observers[STAGING])
+        git("person", "branch", "-f", "live")
+        for _ in range(2):
+            self.release(team)
+            self.check()
+
+        git("person", "switch", "-q", "live")
+        git("person", "merge", "--no-commit", self.rng.choice(["--no-ff", "--squash"]), "main")
+        git("person", "commit", "-qm", "Take main")
+        git("person", "push", "-q", "origin", "live")
+        observer.note(site.rendered_image(team.name, f"{team.name}/{STAGING}"))
+
+        target = observer.roll_back()
+        site.helm_bump("rollback", *self.arguments(team, STAGING, ""), branch="live")
+        git("person", "pull", "-q", "--ff-only", "origin", "live")
+        observer.note(site.rendered_image(team.name, f"{team.name}/{STAGING}"))
+        assert observer.seen[-1][1] == target, f"the branch has not returned to {target}"
+        git("person", "switch", "-q", "main")
+        git("person", "push", "-q", "origin", ":live")
+
+    def rollback_on_a_full_disk(self, team: Team) -> None:
+        """The values fit, and the log does not."""
+        self.release(team)
+        self.check()
+        limit = Path("person", team.name, f"{STAGING}.releases").stat().st_size
+        limited = ["env", "-C", "person", "--ignore-signal=XFSZ", "prlimit", f"--fsize={limit}"]
+        run(*limited, "helm-bump", "rollback", "--render", "never", *self.arguments(team, STAGING, ""), status=3)
+        assert not git("person", "status", "--porcelain"), "the failed rollback has changed a file"
+        self.roll_back_file(team, STAGING)
 
     def old_job(self, team: Team) -> None:
         staging = team.environments[STAGING]
@@ -233,6 +268,7 @@ class History:
         staging, build = team.environments[STAGING], team.builds[-1]
         if staging.is_withdrawn(build):
             site.helm_bump("allow", "--image", f"{team.image}:{build.tag}", f"{team.name}/{STAGING}")
+            team.observers[STAGING].allow(build.tag)
             for other in team.builds:
                 if other.tag == build.tag:
                     staging.allow(other)
@@ -289,7 +325,7 @@ class History:
         for team in self.teams:
             for file, environment in team.environments.items():
                 rendered = site.rendered_image(team.name, f"{team.name}/{file}")
-                team.observers[file].note(rendered, environment.withdrawn)
+                team.observers[file].note(rendered)
                 assert rendered == f"{team.image}:{environment.running}", f"{team.name}/{file} runs {rendered}, not {environment.running}"
                 assert site.manifest_request("HEAD", team.image, environment.running.digest), f"{rendered} is gone"
 
@@ -310,6 +346,7 @@ def main(seed: int, rounds: int) -> None:
     rare: list[Callable[[Team], None]] = [history.release_to_protected_branch, history.release_with_the_other_teams_key, history.allow]
     rare += [history.squash_history, history.collect_garbage, history.change_key]
     rare += [history.rollback_beside_a_request, history.old_job, history.unrelated_commits]
+    rare += [history.branch_of_an_environment, history.rollback_on_a_full_disk]
     for _ in range(rounds):
         events = [(event, team) for event in frequent for team in history.teams] + [(event, history.rng.choice(history.teams)) for event in rare]
         history.rng.shuffle(events)

@@ -62,8 +62,8 @@ def merge_open_request(style: str) -> None:
     raise AssertionError(f"{request['html_url']} cannot be merged")
 
 
-def helm_bump(*args: str, push_options: tuple[str, ...] = ("--history",), status: int = 0) -> subprocess.CompletedProcess[str]:
-    push = ["chart-push", "--repo", CHARTS, "--token", "env:GITEA_TOKEN", "--branch", "main", "-m", "{changes}", *push_options]
+def helm_bump(*args: str, push_options: tuple[str, ...] = ("--history",), branch: str = "main", status: int = 0) -> subprocess.CompletedProcess[str]:
+    push = ["chart-push", "--repo", CHARTS, "--token", "env:GITEA_TOKEN", "--branch", branch, "-m", "{changes}", *push_options]
     return run(*push, "--", "helm-bump", *args, status=status)
 
 

@@ -11,7 +11,7 @@
 //! $ ci-render --target jenkins --check Jenkinsfile ci.yaml 2>/dev/null && echo the same
 //! the same
 //! $ ci-render --target gitlab ci.yaml | grep '^stages:'
-//! stages: [build, test, image, deploy]
+//! stages: [build, gates, image, deploy]
 //! ```
 //!
 //! A release that corrects the rendering makes `--check` fail until you render the file again.

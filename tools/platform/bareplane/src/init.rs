@@ -21,7 +21,6 @@ const SECTIONS: &str = include_str!("../templates/sections.yaml");
 const UPKEEP: &str = include_str!("../templates/upkeep.yaml");
 pub(crate) const SCAN_POLICY: &str = include_str!("../templates/scan-policy.yaml");
 pub(crate) const SCAN_POLICY_FILE: &str = "scan-policy.yaml";
-const CI: &str = include_str!("../../../../tests/fixtures/examples/ci.yaml");
 /// The networks for pods and for services. The first pair that no host's network overlaps is used.
 const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
     ["10.244.0.0/16", "10.96.0.0/16"],
@@ -140,10 +139,8 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             "--full is for a platform with at least one --worker",
         ));
     }
-    if args.document == Document::Ci
-        && let Some(application) = init_ci::find_application(&args.name)
-    {
-        return init_ci::run(&application, &path, out);
+    if args.document == Document::Ci {
+        return init_ci::run(&args.name, &path, out);
     }
     if path.as_os_str() != "-" && path.exists() {
         return Err(Error::invalid(context, "it exists").hint("name another file with --out"));
@@ -161,7 +158,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             with_sections(&text, args.full)
         }
         Document::Pipeline => init_pipeline::render(&args.name, &args.pipeline)?,
-        Document::Ci => CI.to_owned(),
+        Document::Ci => unreachable!("init_ci writes it"),
         Document::ScanPolicy => SCAN_POLICY.to_owned(),
     };
     if path.as_os_str() == "-" {

@@ -26,9 +26,11 @@
 //! # Init
 //! `init` writes a commented `platform.yaml`, `pipeline.yaml`, `ci.yaml` or `scan-policy.yaml`, and never replaces a file.
 //!
-//! In a Maven or Gradle project, `init ci` writes the pipeline for that project, and adds those of a `Dockerfile`,
-//! `scan-policy.yaml` and a Helm chart that it lacks. It finds the default branch, the version of Java, the port and the
-//! directories of log files. Of several modules it takes the one that is an application; `--name` selects another.
+//! `init ci` also writes `delivery.conf`, the settings of delivery-stages(1). In a Maven or Gradle project it adds those of
+//! a `Dockerfile`, `scan-policy.yaml` and a Helm chart that it lacks. It finds the default branch, the version of Java, the
+//! port, the directories of log files, and Dropwizard's arguments. Of several modules it takes the one that is an
+//! application; `--name` selects another. A further one gets `NAME.Dockerfile`, `chart-NAME` and `delivery-NAME.conf`, and
+//! its stages are appended to the pipeline.
 //! Warnings name what it cannot decide, and what will not work on a default runner or in a pod. It does not run the
 //! build, and reads neither parents outside the directory nor Maven profiles that a property or the JDK activates.
 //!

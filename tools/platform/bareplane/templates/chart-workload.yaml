@@ -32,6 +32,9 @@ spec:
           readinessProbe: {tcpSocket: {port: {{ .Values.port }} }, periodSeconds: 3, timeoutSeconds: 5}
           # It serves until the ingress controller has noticed that it stops.
           lifecycle: {preStop: {sleep: {seconds: 10}}}
+          {{- with .Values.args }}
+          args: {{ toStrings . | toJson }}
+          {{- end }}
           {{- with .Values.env }}
           env:
             {{- range $name, $value := . }}

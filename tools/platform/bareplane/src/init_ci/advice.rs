@@ -111,10 +111,14 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
             "check `port` in chart/values.yaml",
         );
     }
-    if has_own_chart {
-        cli::info(
-            "the pipeline compares the image's port and user with your chart; check the chart's path in the stage `deploy`",
+    if runtime.arguments.is_incomplete {
+        warn_with_hint(
+            "the application reads arguments, and without them it may only print its usage",
+            "set `args` in the chart's values.yaml, and COPY the files that they name in the Dockerfile",
         );
+    }
+    if has_own_chart {
+        cli::info("the pipeline compares the image with the chart in the repository of charts");
     } else if !runtime.is_port_known {
         warn_with_hint(
             format!("the application's port is unknown: the chart has {port}"),

@@ -11,7 +11,7 @@ pub(super) const DEFAULT_JAVA_VERSION: u32 = 25;
 const SAMPLE_WORDS: [&str; 5] = ["sample", "example", "demo", "test", "benchmark"];
 
 /// A module, with the way to build it and to put it into an image.
-pub(crate) struct Application {
+pub(super) struct Application {
     pub(super) id: String,
     pub(super) group_id: String,
     pub(super) directory: PathBuf,
@@ -27,12 +27,16 @@ pub(crate) struct Application {
     pub(super) build_text: String,
     /// The build files of the whole project.
     pub(super) build_files: Vec<PathBuf>,
+    /// The name and the output of each other module.
+    pub(super) siblings: Vec<(String, String)>,
     pub(super) build: Build,
 }
 
 pub(super) struct Build {
     pub(super) image: String,
     pub(super) commands: Vec<String>,
+    /// The commands that build only this module and what it needs.
+    pub(super) module_commands: Vec<String>,
     pub(super) artifacts: Vec<String>,
     /// The pattern of the directories with test reports, and that of the reports in them.
     pub(super) reports: &'static str,
@@ -50,6 +54,11 @@ pub(super) struct Build {
 /// Lombok and Gradle fail there.
 pub(super) fn supported_java(needed: u32) -> u32 {
     JAVA_VERSIONS.into_iter().find(|version| *version >= needed).unwrap_or(needed)
+}
+
+/// Whether a character needs no quotes in a shell script or a Dockerfile.
+pub(super) fn is_plain(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "._-+/".contains(c)
 }
 
 /// Converts an ID into a name for Kubernetes and registries.
@@ -81,15 +90,17 @@ impl Application {
 /// Returns the module of this name, or else the most likely application.
 pub(super) fn select(mut modules: Vec<Application>, name: &str) -> Result<Application> {
     let context = "reading the build files";
+    let all: Vec<_> = modules.iter().map(|module| (module.name(), module.build.output.clone())).collect();
     if modules.iter().any(|module| module.name() == name) {
         modules.retain(|module| module.name() == name);
     }
     let best = modules.iter().map(Application::likelihood).max();
     modules.retain(|module| Some(module.likelihood()) == best);
     modules.sort_by_key(|module| !module.is_sample());
-    let module = modules.pop().ok_or_else(|| Error::invalid(context, "no module builds a jar"))?;
+    let mut module = modules.pop().ok_or_else(|| Error::invalid(context, "no module builds a jar"))?;
+    module.siblings = all.into_iter().filter(|(name, _)| *name != module.name()).collect();
+
     // These texts go into a shell script and a Dockerfile.
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-+/".contains(c);
     let output = module.build.output.replace(super::pom::VERSION_VARIABLE, "");
     if let Some(text) = [&module.id, &output]
         .into_iter()

@@ -225,6 +225,7 @@ impl Project {
             build: build(directory, path, java, packaging.unwrap_or(Packaging::Archive(None))),
             build_text: own_script,
             build_files: Vec::new(),
+            siblings: Vec::new(),
             id,
         }
     }
@@ -272,8 +273,14 @@ fn build(directory: &Path, path: &str, java: u32, packaging: Packaging) -> Build
         }
     };
     let output = format!("{base}/{output}");
+    let module_task =
+        format!("--no-daemon {}", quoting::shell_word(&format!(":{path}:build").replace("::", ":")));
     Build {
         image,
+        module_commands: commands
+            .iter()
+            .map(|line| line.replace("--no-daemon build", &module_task))
+            .collect(),
         commands,
         artifacts: vec![output.clone()],
         reports: "**/build/test-results",

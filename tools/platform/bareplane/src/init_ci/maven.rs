@@ -6,13 +6,17 @@ use super::application::{Application, Build, DEFAULT_JAVA_VERSION, supported_jav
 use super::pom::{self, Module};
 use super::sources;
 
-fn commands(signs_artifacts: bool) -> Vec<String> {
+pub(super) const REPORTS: &str = "**/target/*-reports";
+
+/// Returns the commands that build a module with what it needs, or all modules if `directory` is empty.
+fn commands(signs_artifacts: bool, directory: &str) -> Vec<String> {
+    let selection = if directory.is_empty() { String::new() } else { format!(" -pl {directory} -am") };
     // The build has no GPG key, and it is the image that gets signed.
     let options = if signs_artifacts { " -Dgpg.skip" } else { "" };
     // A POM's `testFailureIgnore` wins over the option, and older Surefire and Failsafe then ignore a crashed JVM too.
     vec![
         "log=$(mktemp)".to_owned(),
-        format!("mvn -B verify -Dmaven.test.failure.ignore=false{options} | tee \"$log\""),
+        format!("mvn -B{selection} verify -Dmaven.test.failure.ignore=false{options} | tee \"$log\""),
         "if grep -q SurefireBooterForkException \"$log\"; then echo 'the JVM of the tests has crashed'; exit 1; fi".to_owned(),
     ]
 }
@@ -30,6 +34,14 @@ pub(super) fn candidates() -> Result<Vec<Application>> {
             ..describe(module, signs_artifacts, enforced_java)
         })
         .collect())
+}
+
+/// Returns an application for a directory that has no project.
+pub(super) fn example(name: &str) -> Application {
+    let name = if name == "main" { "api" } else { name };
+    let mut application = describe(&Module::example("shop", name), false, None);
+    application.build.version_command = None;
+    application
 }
 
 /// Returns the oldest Java that the Enforcer of a POM accepts: 11 for `[11,)`, and 8 for `1.8`.
@@ -62,11 +74,13 @@ fn describe(module: &Module, signs_artifacts: bool, enforced_java: Option<u32>) 
         has_main_method: !sources::main_classes(&module.directory).is_empty(),
         build_text: sources::read(&module.directory.join("pom.xml")),
         build_files: Vec::new(),
+        siblings: Vec::new(),
         build: Build {
             image: format!("maven:3.10-eclipse-temurin-{java}"),
-            commands: commands(signs_artifacts),
+            commands: commands(signs_artifacts, ""),
+            module_commands: commands(signs_artifacts, &module.directory.display().to_string()),
             artifacts: vec![artifact, format!("{target}/maven-archiver")],
-            reports: "**/target/*-reports",
+            reports: REPORTS,
             report_files: "*.xml",
             version: Some(module.get("version")),
             version_command: Some(format!("sed -n 's/^version=//p' {target}/maven-archiver/pom.properties")),

@@ -42,6 +42,14 @@ pub(super) fn read_modules() -> Result<Vec<Module>> {
     Ok(modules)
 }
 
+/// Returns the properties of `.mvn/maven.config`, such as `revision`. They win over those of a POM.
+fn configured_properties() -> Vec<(String, String)> {
+    let options = super::sources::read(Path::new(".mvn/maven.config"));
+    let definitions =
+        options.split_whitespace().filter_map(|option| option.strip_prefix("-D")?.split_once('='));
+    definitions.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
 fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -> Result<()> {
     let context = format!("reading {}", path.display());
     if depth == MAX_DEPTH {
@@ -62,6 +70,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
     module
         .properties
         .extend(sections.iter().flat_map(|section| elements(*section, &["properties"])).map(setting));
+    module.properties.extend(configured_properties());
     module.has_spring_boot_parent |=
         elements(project, &["parent"]).any(|node| setting(node).1 == "spring-boot-starter-parent");
     for node in
@@ -130,6 +139,12 @@ fn setting(node: Node) -> (String, String) {
 }
 
 impl Module {
+    pub(super) fn example(group: &str, name: &str) -> Self {
+        let elements = [("groupId", group), ("artifactId", name), ("packaging", "jar"), ("version", "1.0")];
+        let properties = elements.map(|(element, value)| (format!("project.{element}"), value.to_owned()));
+        Self { properties: properties.into(), ..Self::default() }
+    }
+
     /// Returns an element of the project, such as `artifactId`.
     pub(super) fn get(&self, element: &str) -> String {
         self.expand(&format!("${{project.{element}}}"))

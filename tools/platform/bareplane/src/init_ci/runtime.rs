@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use java_app::{Settings, Variables};
 
 use super::application::Application;
+use super::arguments::Arguments;
 use super::sources::{self, leading_number};
 
-/// The default of Spring Boot, Quarkus and Micronaut.
+/// The default of Spring Boot, Quarkus, Micronaut and Dropwizard.
 const DEFAULT_PORT: u16 = 8080;
 const FRAMEWORKS: [&str; 3] = ["boot", "quarkus", "micronaut"];
 /// Only root may listen on a lower port, unless the node allows it.
@@ -19,6 +20,7 @@ const LOG_SETTINGS: [&str; 3] = ["logback", "log4j2", "log4j"];
 
 pub(super) struct Runtime {
     pub(super) settings: Settings,
+    pub(super) arguments: Arguments,
     pub(super) port: u16,
     pub(super) is_port_known: bool,
     /// The variable that moves the application from a privileged or random port to `port`.
@@ -35,10 +37,12 @@ impl Runtime {
             || sources::main_classes(&application.directory)
                 .iter()
                 .any(|text| text.contains("org.springframework.boot"));
+        let arguments = Arguments::find(application);
         let port_key = settings.port_key();
         let (port, port_variable) = match settings.port() {
             Some((_, port)) if port >= FIRST_UNPRIVILEGED_PORT => (Some(port), None),
             _ if port_key.is_some() => (Some(DEFAULT_PORT), port_key.map(Settings::variable_for)),
+            _ if !arguments.words.is_empty() => (arguments.port.or(Some(DEFAULT_PORT)), None),
             _ if has_framework => (Some(DEFAULT_PORT), None),
             _ => (port_in_code(application), None),
         };
@@ -56,6 +60,7 @@ impl Runtime {
             port_variable,
             writable_directories: outermost_directories(&paths),
             settings,
+            arguments,
         }
     }
 }
