@@ -230,7 +230,7 @@ class History:
         self.check()
         limit = Path("person", team.name, f"{STAGING}.releases").stat().st_size
         limited = ["env", "-C", "person", "--ignore-signal=XFSZ", "prlimit", f"--fsize={limit}"]
-        run(*limited, "helm-bump", "rollback", "--render", "never", *self.arguments(team, STAGING, ""), status=3)
+        run(*limited, "helm-bump", "rollback", *self.arguments(team, STAGING, ""), status=3)
         assert not git("person", "status", "--porcelain"), "the failed rollback has changed a file"
         self.roll_back_file(team, STAGING)
 
