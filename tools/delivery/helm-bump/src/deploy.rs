@@ -219,7 +219,7 @@ impl<'a> Environment<'a> {
                 published.retain(&releases::reference(&self.image, replaced)?);
             }
             published.retain(&image);
-        } else if self.history.is_logged || action == Action::Restored {
+        } else {
             self.change.record(&self.file, &self.history)?;
         }
         self.change.write(&files, self.args.bump.is_some(), out)
