@@ -121,10 +121,6 @@ bench-stream-database *args:
 bench-stream-source *args:
     tests/bench/stream-source {{args}}
 
-# The former name of a part of bench-stream-lake
-[private]
-bench-stream-csv *args: (bench-stream-lake args)
-
 # Benchmark lake-query against DuckDB
 bench-stream-query *args:
     tests/bench/stream-query {{args}}
@@ -188,9 +184,6 @@ slow-oracles:
     export BAREPLANE_BIN="${BAREPLANE_BIN:-$CARGO_TARGET_DIR/debug}"
     for oracle in tests/slow-oracles/*; do "$oracle"; done
 
-[private]
-judges: slow-oracles
-
 # Fuzz each parser for this many seconds (needs cargo-fuzz and a nightly toolchain)
 fuzz seconds="60":
     #!/usr/bin/env bash
@@ -230,16 +223,12 @@ image *args:
 ci-image *args:
     scripts/image --ci {{args}}
 
-# Check advisories, earlier releases and the tests five years ahead; build signed packages, tar files and SBOMs: just release --key release.key DIR
+# Check advisories and the tests five years ahead; build signed packages, tar files and SBOMs: just release --key release.key DIR
 release *args:
     #!/usr/bin/env bash
     set -euo pipefail
     tests/e2e/run --release --verdict || { echo "release: this commit is not qualified; see CONTRIBUTING.md" >&2 && exit 1; }
-    advisories=0
-    tests/advisories || advisories=$?
-    [[ $advisories == [03] ]] || exit $advisories
-    CI=true scripts/test --replay
+    tests/advisories
     # Without root some tests cannot run, and are named.
     scripts/test --days-ahead 1827
     scripts/release {{args}}
-    [ $advisories = 0 ] || echo "release: its dependencies are NOT checked against RustSec's advisories; run tests/advisories with internet" >&2

@@ -18,7 +18,7 @@ lint_shell() {
 lint_python() {
   local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
-    "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,job_pods,job_processes,jobs,pods}.py \
+    "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{definition,job_pods,job_processes,jobs,pods}.py \
       tools/*/spark-render/templates/{columns,common,marks,rows,stores,table_snapshots,tables,query,window_snapshots}.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,idle_pods,kafka_coordinator}.py tests/conformance/*.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/soak tests/oracles/release_histories && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys

@@ -15,7 +15,7 @@ export BAREPLANE_BIN=$CARGO_TARGET_DIR/debug
 # Build progress goes to the terminal, bypassing the step's log.
 exec {PROGRESS_FD}>&2
 # The modules of tests/tests that cover every command.
-COMMON_TESTS=(aliases:: connection_options:: contract:: recorded:: examples::)
+COMMON_TESTS=(former_keys:: connection_options:: contract:: recorded:: examples::)
 
 record() { printf '%s\t%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "$4" "${5:-}" >>"$RESULTS"; }
 log_of() { local name=${1%%,*} && echo "$LOGS/${name// /-}.log"; }

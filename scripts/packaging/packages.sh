@@ -138,8 +138,6 @@ stage_package() (
       cp -r tests/fixtures/examples "$dest/share/bareplane/"
       chmod -R u=rwX,go=rX "$dest/share/bareplane/examples"
       chmod 0755 "$dest"/share/bareplane/examples/*.sh
-      # Below /usr, the Debian package links the old name where it is free.
-      [ "$prefix" = /usr ] || install -m 0755 scripts/packaging/retry "$dest/bin/retry"
       ;;
     cluster)
       install -D -m 0755 -t "$dest/share/bareplane/scripts/lib" scripts/lib/on-host

@@ -265,8 +265,8 @@ class Trial:
             yield from (f"{name}: {problem}" for problem in self.judge(name, variant, reference))
         if "file:given" in str(self.case.document):
             result = self.run(content, place="work")
-            if result.outcome() != reference.outcome() or b"working directory" not in result.output:
-                yield f"a file of the working directory does not work with a warning: {result}"
+            if b"site/given" not in result.output:
+                yield f"a file of the working directory is taken for that of the document: {result}"
 
 
 def problems_of(case: Case, files: Path) -> list[str]:

@@ -54,7 +54,7 @@ iceberg_catalog_down() { [ -z "${ICEBERG_CATALOG_JOB:-}" ] || end_job "$ICEBERG_
 
 # remove_dead_files URL: expires all earlier snapshots, and what killed runs have left.
 remove_dead_files() {
-  lake-sink --url "$1" --expire --retain 0s --at "$(date -ud '4 days' +%FT%TZ)" >/dev/null || fail "the snapshots of $1 do not expire"
+  lake-sink --lake "$1" --expire --retain 0s --at "$(date -ud '4 days' +%FT%TZ)" >/dev/null || fail "the snapshots of $1 do not expire"
 }
 
 # assert_table WANT TABLE LAKE-QUERY-OPTION…: asserts that PyIceberg and lake-query read exactly the JSON lines of WANT.

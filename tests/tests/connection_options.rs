@@ -11,6 +11,7 @@ const OPTIONS: [&str; 6] =
 
 /// Commands that contain the client but lack some of the options, with the reason.
 const EXCEPTIONS: &[(&[&str], &str)] = &[
+    (&["bareplane"], "takes the proxy and the CAs of its watchdog from the document"),
     (&["bmc-control"], "takes each BMC's certificate from the document, and reaches it without a proxy"),
     (&["fluent-out"], "speaks the forward protocol, which has TLS but no HTTP proxy"),
     (

@@ -6,13 +6,12 @@
 //! | `BAREPLANE_SKIP` | these commands are left out of those, and of the stored samples |
 //! | `BAREPLANE_BIN` | the commands are taken from this directory; cargo is never called |
 
-mod aliases;
 mod common;
 mod connection_options;
 mod contract;
 mod document_hints;
-mod earlier_releases;
 mod examples;
+mod former_keys;
 mod ha_notify;
 mod healthy;
 mod hints;

@@ -72,7 +72,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "img-push",
         ],
     ),
-    ("jiff", &["record-clean", "cleaner", "event-windows", "pipeline", "log-lines", "bareplane"]),
+    ("jiff", &["values", "record-clean", "cleaner", "event-windows", "pipeline", "log-lines", "bareplane"]),
     ("object", &["image-packages"]),
     ("rawzip", &["image-packages", "java-app"]),
     ("parquet", &["lake", "tabular"]),

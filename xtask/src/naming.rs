@@ -1,7 +1,7 @@
 //! Naming lint: rejects an option or record field that is a synonym of an established name.
 //!
-//! The lint reads the generated man pages and schemas, which show the commands' real names. Names that
-//! predate their rule stay because scripts use them; each exception is listed here.
+//! The lint reads the generated man pages and schemas, which show the commands' real names. A name that
+//! the manuals of the last release show stays; each such exception is listed here.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -25,7 +25,7 @@ class _Shipped(_Numbered):
         return ["--url", url, "--ca-file", os.environ["ELASTIC_CA"], "--user", "admin", "--password", password, "--index", self.index]
 
     def ship(self, failure):
-        return [self.command, *self.server(failure), *(["--patience", "0s"] if failure else [])]
+        return [self.command, *self.server(failure), *(["--retry-timeout", "0s"] if failure else [])]
 
     def run_once(self, failure):
         events, self.events = self.events, ""

@@ -83,7 +83,7 @@ class EsSetup(ChangeCommand):
 
     def argv(self, verb, document):
         (self.work / "logs.json").write_text(json.dumps(document))
-        server = ["--kind", os.environ["SERVER_KIND"], "--url", self.api.url, "--user", "admin", "--password", "env:PASSWORD", "--attempt", "2m"]
+        server = ["--kind", os.environ["SERVER_KIND"], "--url", self.api.url, "--user", "admin", "--password", "env:PASSWORD", "--request-timeout", "2m"]
         journal = ["--journal", "journal.json"] if verb in ("apply", "undo") else []
         return [self.command, verb, *server, *journal, *([] if verb == "undo" else ["logs.json"])]
 

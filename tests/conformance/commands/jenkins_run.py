@@ -9,7 +9,7 @@ from conformance import ScheduledCommand, run
 
 
 class JenkinsRun(ScheduledCommand):
-    """A timer asks for the build of the newest commit; `--once` makes that one build for each commit."""
+    """A timer asks for the build of the newest commit; `--idempotency-param` makes that one build for each commit."""
 
     failures = ("login-refused",)
     delivers_only_latest = True
@@ -29,7 +29,7 @@ class JenkinsRun(ScheduledCommand):
     output_failure = None
 
     def argv(self):
-        return [self.command, "--url", os.environ["JENKINS_URL"], "--job", "shop/api", "--param", f"RUN={self.commit}", "--once", "RUN"]
+        return [self.command, "--url", os.environ["JENKINS_URL"], "--job", "shop/api", "--param", f"RUN={self.commit}", "--idempotency-param", "RUN"]
 
     def run_once(self, failure):
         if failure:

@@ -41,7 +41,7 @@ class GrowingFile(_Lake):
         rows.write_text(rows.read_text().replace("item", "meti"))
 
     def argv(self):
-        return ["lake-sink", "--url", "file:lake", "--partition", "shop", "--in", "rows"]
+        return ["lake-sink", "--lake", "file:lake", "--partition", "shop", "--in", "rows"]
 
 
 class Topic(_Lake):
@@ -55,4 +55,4 @@ class Topic(_Lake):
         return names
 
     def argv(self):
-        return ["lake-sink", "--url", "file:lake", "--brokers", os.environ["KAFKA"], "--in", f"topic:{self.topic}", "--until", "end"]
+        return ["lake-sink", "--lake", "file:lake", "--brokers", os.environ["KAFKA"], "--in", f"topic:{self.topic}", "--until", "end"]

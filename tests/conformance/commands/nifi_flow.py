@@ -104,7 +104,7 @@ class NifiFlow(ChangeCommand):
         (self.work / "pipeline.yaml").write_text(json.dumps(document))
         # check needs no server; diff is what compares with one.
         argv = [self.command, "diff" if verb == "check" else verb, "--pipeline", "pipeline.yaml", "--url", os.environ["NIFI"]]
-        return [*argv, "--within", self.parent, *(["--keep", "keep"] if verb in ("apply", "undo") else [])]
+        return [*argv, "--parent-group", self.parent, *(["--keep", "keep"] if verb in ("apply", "undo") else [])]
 
     def invoke(self, verb, document, prefix=()):
         result = super().invoke(verb, document, prefix)

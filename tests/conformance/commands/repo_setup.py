@@ -11,7 +11,7 @@ OTHER_REPO = "\n[tools]\nbaseurl=https://tools.test/el9\ngpgcheck=0\n"
 
 
 class _RepoSetup(TreeCommand):
-    """--mirror is always given, because a source keeps its mirror without it. --with only selects."""
+    """--mirror is always given, because a source keeps its mirror without it. --repos only selects."""
 
     examples = 3
     os_release = ""
@@ -40,7 +40,7 @@ class _RepoSetup(TreeCommand):
             "hosts": [host],
         }
         (self.work / "platform.json").write_text(json.dumps(platform))
-        options = ["--with", "kubernetes,docker", "--key", KEY, "--docker-key", KEY, "--mirror", document["mirror"]]
+        options = ["--repos", "kubernetes,docker", "--key", KEY, "--docker-key", KEY, "--mirror", document["mirror"]]
         minor = ["--minor", document["minor"]] if "minor" in document else []
         return [self.command, verb, "--root", self.root, *options, *minor, "platform.json"]
 

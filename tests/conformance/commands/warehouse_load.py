@@ -30,7 +30,7 @@ class FromLake(_Streaming):
 
     def commit(self, names):
         rows = "".join(json.dumps({"name": name}) + "\n" for name in names)
-        output("lake-sink", "--url", f"file:{self.work}/lake", "--topic", "items", "--append", stdin=rows)
+        output("lake-sink", "--lake", f"file:{self.work}/lake", "--topic", "items", "--append", stdin=rows)
 
     def add_input(self, rng):
         names = self.new_names(rng)

@@ -50,7 +50,7 @@ class ValuesBeforeTheirDiscovery(Values):
     failures = ("no-items",)
 
     def argv(self):
-        return [*super().argv(), "--await-items", "1m"]
+        return [*super().argv(), "--discovery-timeout", "1m"]
 
     def run_once(self, failure):
         self.lines += [{"host": "cp1"}] if failure else []

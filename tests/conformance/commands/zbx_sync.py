@@ -13,7 +13,7 @@ OPTIONS = {
     "--template": ["Plain A", "Plain B"],
     "--tag": ["rack={rack}", "role={role}", "critical=", "query=a=b"],
     "--macro": ["{$RACK}={rack}", "{$LIMIT}=80", "{$BMC}=env:BMC"],
-    "--reach": ["ipmi"],
+    "--interfaces": ["ipmi"],
 }
 SNMP_V3 = {"version": "3", "bulk": "0", "securityname": "monitor", "securitylevel": "2", "authpassphrase": "literal-secret", "privpassphrase": "{$P}"}
 SETTINGS = {
@@ -67,7 +67,7 @@ class _ZbxSync(ChangeCommand):
             "kubernetes": "1.35.0", "ssh": {"port": 22},
         }
         (self.work / "hosts").write_text("".join(json.dumps(common | host | {"name": name}) + "\n" for name, host in document["hosts"].items()))
-        return [*argv, "--prune", "--reach", "agent,snmp", *(word for option in document["options"] for word in option), "hosts"]
+        return [*argv, "--prune", "--interfaces", "agent,snmp", *(word for option in document["options"] for word in option), "hosts"]
 
     def invoke(self, verb, document, prefix=()):
         result = super().invoke(verb, document, prefix)

@@ -51,16 +51,16 @@ END
 expect 1 iam-lint account.json
 assert_records 'map(select(.check == "escalation").target) == ["role builder"]'
 assert_records 'map(select(.check == "not-read") | "\(.target) \(.status)") == ["role reader unknown"]'
-expect 0 iam-lint account.json --who 'imagebuilder:*'
+expect 0 iam-lint account.json --who-can 'imagebuilder:*'
 assert_records 'map(.who) == ["role builder"]'
-expect 1 iam-lint account.json --who 'kms:Decrypt'
-proved "an escalation across two policies of a role is found, a missing policy is reported, and --who lists who can start builds"
+expect 1 iam-lint account.json --who-can 'kms:Decrypt'
+proved "an escalation across two policies of a role is found, a missing policy is reported, and --who-can lists who can start builds"
 
 printf '{"Records":[{"eventTime":"2026-01-02T03:04:05Z","eventSource":"ec2.amazonaws.com","eventName":"RunInstances","userIdentity":{"sessionContext":{"sessionIssuer":{"userName":"builder"}}}}]}' | gzip >events.json.gz
-expect 1 iam-lint account.json --used events.json.gz --by builder --minimal
+expect 1 iam-lint account.json --cloudtrail events.json.gz --principal builder --minimal
 assert_records 'map(select(.check == "unused") | "\(.current) \(.status)") == ["imagebuilder:StartImagePipelineExecution fail", "iam:PassRole unknown"]
   or map(select(.check == "unused") | "\(.current) \(.status)") == ["iam:PassRole unknown", "imagebuilder:StartImagePipelineExecution fail"]'
 assert_records 'map(select(.record == "smaller-policy").denied) == [["imagebuilder:StartImagePipelineExecution"]]'
-expect 2 iam-lint account.json --used events.json.gz --by nobody
+expect 2 iam-lint account.json --cloudtrail events.json.gz --principal nobody
 assert_stderr "no event of nobody"
 proved "unused actions are distinguished from actions that CloudTrail cannot show"

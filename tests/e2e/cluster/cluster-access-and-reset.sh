@@ -9,7 +9,7 @@ PLATFORM_FILE=$WORK/platform.yaml
 
 as_ana() { client "$KUBERNETES/bin/kubectl" --kubeconfig "$WORK/ana.conf" "$@"; }
 issue() { flow cluster-kubeconfig --user 'Ana Lima' --out "$WORK/ana.conf" "$@" "$PLATFORM_FILE"; }
-expect 1 issue --plan --role view --namespace default
+expect 1 issue plan --role view --namespace default
 assert_records 'map(.path) | length == 2 and .[0] == "rolebinding/default/bareplane:Ana Lima:view"'
 [ ! -e "$WORK/ana.conf" ] || fail "the plan wrote the file"
 expect 2 issue --role viewer
@@ -37,7 +37,7 @@ assert_records 'map(select(.check == "other-role").current) == ["clusterrolebind
 kubectl create clusterrolebinding oncall --clusterrole edit --group oncall >/dev/null
 expect 0 access --list
 assert_records 'map([.user, .group, .role]) == [["Ana Lima", null, "cluster-admin"], ["Ana Lima", null, "view"], ["Ana Lima", "oncall", "edit"]] and all(.expires_at)'
-expect 1 access --withdraw 'Ana Lima' --plan
+expect 1 access --withdraw 'Ana Lima' plan
 as_ana get nodes >/dev/null || fail "the plan has withdrawn a role"
 expect 1 access --withdraw 'Ana Lima'
 assert_records 'map(.action // .check) == ["delete", "delete", "access-remains"]'
@@ -74,7 +74,7 @@ hosts exec w1 iptables -A INPUT -p tcp --dport 9 -j DROP
 expect 2 reset
 expect 2 reset --select name=cp1
 expect 2 reset --destroy production
-expect 1 reset --plan --select name=w1
+expect 1 reset plan --select name=w1
 assert_records 'any(.path == "/etc/kubernetes") and any(.path == "iptables")'
 kubectl get node w1 >/dev/null || fail "the plan removed the node"
 hosts exec w1 sh -c 'cp /etc/kubernetes/pki/ca.crt /root/ca.crt && echo other >/etc/kubernetes/pki/ca.crt'

@@ -137,10 +137,6 @@ sys.exit(os.waitstatus_to_exitcode(pty.spawn(["cluster-up"], read)))' </dev/null
 { grep -q 'about to set up.* lab' "$OUT" && ! grep -q preflight "$OUT"; } || fail "the bare command did not wait"
 proved "a flow without arguments on a terminal says what it will change, and can be cancelled"
 
-# The hosts' node-step now has none of today's options, as that of an earlier release.
-rm commands/node-step
-# shellcheck disable=SC2016 # for the stand-in's shell
-printf '#!/bin/sh\n[ "$1" = --help ] || exit 2\n' | install /dev/stdin commands/node-step
 new_ca() {
   rm -rf hosts/*/etc/kubernetes
   mkdir -p hosts/cp1/etc/kubernetes/pki
@@ -161,4 +157,10 @@ echo 'accept: [load_balancing.ca_file]' >>draft.yaml
 expect 0 cluster-up --part balancers draft.yaml
 assert_records 'map([.check, .status]) == [["ca-file", "warn"]]'
 cmp "$ROOT/tests/fixtures/examples/ca.crt" $ca_file || fail "the user's own file was replaced"
-proved "hosts with earlier commands borrow node-step; ca_file follows a new CA, unless it is the user's"
+proved "ca_file follows a new CA, unless it is the user's"
+
+rm commands/node-step
+printf '#!/bin/sh\necho node-step 0.1.0\n' | install /dev/stdin commands/node-step
+expect 2 cluster-up --part balancers draft.yaml
+assert_stderr 'no node-step of this release'
+proved "a host with the commands of another release is refused"

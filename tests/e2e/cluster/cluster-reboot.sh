@@ -29,7 +29,7 @@ start_etcd_member cp2
 proved "nothing changes while an etcd member is down"
 
 if holds_address lb1; then holder=lb1 backup=lb2; else holder=lb2 backup=lb1; fi
-expect 1 reboot_needed --plan
+expect 1 reboot_needed plan
 assert_records "map(select(.record == \"roll-host\").host) == [\"cp1\", \"cp2\", \"cp3\", \"w1\", \"w2\", \"$backup\", \"$holder\"]"
 
 lb_stats $holder drain apiservers/cp3 >/dev/null

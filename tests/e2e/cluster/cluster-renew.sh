@@ -20,7 +20,7 @@ read -r etcd _ controller scheduler < <(pod_pids cp1)
 hosts exec cp1 kubeadm certs renew scheduler.conf >/dev/null
 expect 1 scan
 assert_records 'map(select(.record == "finding")) | length == 1 and .[0].check == "not-restarted" and (.[0].why | test("kube-scheduler"))'
-expect 1 renew --within 30d --plan --allow-downtime
+expect 1 renew --within 30d plan --allow-downtime
 expect 1 renew --within 30d
 [ "$(pod_pids cp1 | cut -d' ' -f4)" = "$scheduler" ] || fail "a plan or a refused run restarted the scheduler"
 expect 0 renew --within 30d --allow-downtime
@@ -41,7 +41,7 @@ done
 hosts exec w1 sh -c 'cat >/etc/kubernetes/kubelet.conf && systemctl restart kubelet' <"$WORK/w1.conf"
 hosts reboot cp1
 ! kubectl --request-timeout 3s get nodes >/dev/null 2>&1 || fail "the cluster works with expired certificates"
-expect 1 renew --within 30d --plan
+expect 1 renew --within 30d plan
 assert_records 'any(.check == "kubelet-locked-out" and .host == "w1") and any(.path == "/etc/kubernetes/pki/etcd/peer.crt")'
 since=$(date +%s)
 expect 0 renew --within 30d --allow-downtime

@@ -11,7 +11,7 @@ set_up_timer() { flow cluster-up --part backup "$@" "$WORK/platform.yaml"; }
 secret() { kubectl get secret "$1" -o jsonpath='{.data.word}' | base64 -d; }
 
 add_cluster_setting 'backup: {dir: "/srv/100%{name}", keep: 2, schedule: "*-*-* 03:17"}'
-expect 1 set_up_timer --plan
+expect 1 set_up_timer plan
 expect 1 set_up_timer
 assert_records 'map(.check) == ["deletes-data"]'
 expect 0 set_up_timer --accept cluster.backup.keep
@@ -36,7 +36,7 @@ assert_records 'length == 1 and .[0].check == "backup-schedule"'
 add_cluster_setting 'backup: {schedule: "off"}'
 expect 0 set_up_timer --accept cluster.backup.schedule
 ! hosts exec cp1 systemctl -q is-active bareplane-backup.timer || fail "the timer still runs"
-expect 0 set_up_timer --plan
+expect 0 set_up_timer plan
 proved "the timer follows the document, and its service keeps the newest backups"
 cp "$CLUSTER_STATE/document.yaml" "$WORK/platform.yaml"
 
@@ -100,7 +100,7 @@ expect 0 flow cluster-kubeconfig --withdraw ben "$WORK/platform.yaml"
 before=$(cluster_fingerprint)
 expect 1 restore --from "$BACKUP"
 assert_records 'any(.check == "healthy")'
-expect 1 restore --from "$BACKUP" --force --plan
+expect 1 restore --from "$BACKUP" --force plan
 assert_records 'any(.path == "/var/lib/etcd/member")'
 (
   cd "$WORK/opened"

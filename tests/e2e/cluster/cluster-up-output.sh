@@ -38,7 +38,7 @@ exec awk -F'"' -v args=" $* " '
 STAND_IN
 chmod +x client/ssh-fan
 export PATH=$WORK/client:$BAREPLANE_BIN:$PATH JOINED=false
-PLAN=("$ROOT/scripts/cluster-up" --plan --commands /opt/bareplane --part "hosts,packages,nodes,runtime,init,join,network,verify" platform.yaml)
+PLAN=("$ROOT/scripts/cluster-up" plan --commands /opt/bareplane --part "hosts,packages,nodes,runtime,init,join,network,verify" platform.yaml)
 
 # write_platform WORKERS
 write_platform() {

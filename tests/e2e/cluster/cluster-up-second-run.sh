@@ -98,7 +98,7 @@ assert_refused hosts '' '.check == "membership" and .host == "w1"'
 mv kubernetes machines/cp1/etc
 proved "another endpoint, network, address, role or cluster is refused"
 
-up 1 repositories '' --plan --kubeconfig-out admin.conf
+up 1 repositories '' plan --kubeconfig-out admin.conf
 [ ! -e admin.conf ] || fail "a plan wrote the kubeconfig"
 (umask 0 && up 0 repositories '' --kubeconfig-out admin.conf)
 assert_records "map([.path, .action]) == [[\"$WORK/admin.conf\", \"create\"]]"

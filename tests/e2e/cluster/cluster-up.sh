@@ -77,10 +77,10 @@ run_and_kill() {
 }
 
 file_metadata >"$WORK/bare"
-expect 1 up --plan
+expect 1 up plan
 assert_records 'any(.[]; .path == "/etc/fstab") and any(.[]; .path == "/etc/haproxy/haproxy.cfg") and ([.[] | select(.path == "/etc/kubernetes")] | length == 4)'
 [ "$(file_metadata)" = "$(cat "$WORK/bare")" ] || fail "the plan changed something: $(diff <(file_metadata) "$WORK/bare" | head -5)"
-proved "--plan lists all changes and makes none"
+proved "plan lists all changes and makes none"
 
 # Replace the commands that these parts do not run with stubs, because files copied to /run use memory.
 mkdir "$WORK/small"
@@ -90,21 +90,21 @@ for name in repo-setup node-prep runtime-config ha-vipcheck ha-notify vip-status
 done
 chmod +x "$WORK"/small/*
 for name in $(host_names); do hosts exec "$name" mount -o remount,bind,noexec /run; done
-expect 1 hosts client env PATH="$WORK/small:$PATH" "$ROOT/scripts/cluster-up" --plan --part hosts,balancers --ssh-config "$(hosts ssh-config)" "$WORK/platform.yaml"
+expect 1 hosts client env PATH="$WORK/small:$PATH" "$ROOT/scripts/cluster-up" plan --part hosts,balancers --ssh-config "$(hosts ssh-config)" "$WORK/platform.yaml"
 assert_records '[.[] | select(.path == "/etc/hosts")] | length == 6'
 assert_records 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.diff | contains("=/usr/local/bin/ha-vipcheck")))'
 [ "$(file_metadata)" = "$(cat "$WORK/bare")" ] || fail "a plan with commands of its own changed something"
 proved "a plan copies its commands only to /run, and works although /run is mounted noexec"
 
 hosts exec w1 systemctl stop ssh
-expect 3 up --plan
+expect 3 up plan
 assert_records 'any(.[]; .host == "w1" and .error == "refused") and any(.[]; .host == "cp3" and .path == "/etc/kubernetes")'
 hosts exec w1 systemctl start ssh
 proved "a worker that refuses SSH connections is reported, and the others are still planned"
 
 mkdir "$WORK/stubs"
 hosts exec lb1 mv /usr/sbin/haproxy /root/
-expect 1 up --plan --part packages
+expect 1 up plan --part packages
 hosts exec lb1 mv /root/haproxy /usr/sbin/
 assert_records '[.[] | [.host, .path]] == [["lb1", "/usr/sbin/haproxy"]]'
 # Lab hosts cannot download packages, so only check the arguments of apt-get.
@@ -172,7 +172,7 @@ running=$(daemons)
 assert_converged "the second run changed something"
 [ "$(file_metadata)" = "$(cat "$WORK/stamps")" ] || fail "the second run wrote something: $(diff <(file_metadata) "$WORK/stamps" | head -5)"
 [ "$(daemons)" = "$running" ] || fail "the second run restarted a daemon"
-assert_converged "the plan still has something" --plan
+assert_converged "the plan still has something" plan
 proved "the second run: no record, no inode, no time and no daemon changed on any host"
 
 printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'mode: nftables' >"$WORK/proxy.yaml"

@@ -11,7 +11,7 @@ E=$WORK/etcd B=$WORK/backups
 trap 'status=$?; etcd_down "$E"; umount "$WORK/small" 2>/dev/null || true; end_test $status' EXIT
 SAVE=(etcd-check save --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" --endpoints https://127.0.0.1:25610)
 # Succeeds if the temporary file is being written. An unlocked temporary file is a leftover of an earlier run.
-backup_started() { [ -s "$B/.a.db.etcd-check" ] && ! flock -n "$B/.a.db.etcd-check" true; }
+backup_started() { draft=$(compgen -G "$B/.a.db.*.draft") && [ -s "$draft" ] && ! flock -n "$draft" true; }
 assert_files() { [ "$(files_in "$1")" = "$2" ] || fail "in $1: $(files_in "$1"), not $2"; }
 
 etcd_up "$E" 25600 1 --unsafe-no-fsync || fail "etcd does not come up"
@@ -36,9 +36,10 @@ kill_job() { kill -KILL "$job"; }
 term_job() { kill -TERM "$job"; }
 interrupt_backup kill_job
 [ "$status" = 137 ] || fail "it ended before it was killed: $status"
-assert_files "$B" ".a.db.etcd-check a.db"
+draft=$(compgen -G "$B/.a.db.*.draft")
+assert_files "$B" "${draft##*/} a.db"
 [ "$(sha256sum <"$B/a.db")" = "$old" ] || fail "the old backup was touched"
-[ "$(stat -c %a "$B/.a.db.etcd-check")" = 600 ] || fail "other users can read the temporary file"
+[ "$(stat -c %a "$draft")" = 600 ] || fail "other users can read the temporary file"
 expect 0 etcd-check verify "$B/a.db"
 proved "kill -9: the old backup is intact"
 

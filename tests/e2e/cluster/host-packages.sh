@@ -49,7 +49,7 @@ up() {
   hosts client "$ROOT/scripts/cluster-up" --ssh-config "$(hosts ssh-config)" --commands /opt/bareplane --part repositories,packages \
     --key "$WORK/mirror.asc" --mirror http://10.79.4.254:8099 "$@" "$WORK/platform.yaml"
 }
-expect 1 up --plan
+expect 1 up plan
 assert_records 'map(.path) | contains(["/etc/apt/sources.list.d/kubernetes.sources", "/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"])'
 hosts exec cp1 sh -c '! command -v kubelet' || fail "a plan installed something"
 expect 0 up

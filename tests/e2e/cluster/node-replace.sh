@@ -209,8 +209,8 @@ proved "the apply converges after being killed $kills times"
 learner_joins() { etcd_ctl "$E" member add cp2 --learner --peer-urls=https://10.77.0.22:2380; }
 within 20 learner_joins
 expect 0 replace apply cp2
-[ ! -s "$OUT" ] || fail "a finished replacement ran again without --again"
-expect 0 replace apply cp2 --again
+[ ! -s "$OUT" ] || fail "a finished replacement ran again without --start-over"
+expect 0 replace apply cp2 --start-over
 assert_records '[.[] | select(.record == "change").target] | length == 1 and (.[0] | startswith("etcd-member/"))'
 [ "$(members)" = "cp1 cp3" ] || fail "etcd has $(members)"
 proved "a learner that never started, and has no name, is found by its peer URL (kubeadm#3269)"

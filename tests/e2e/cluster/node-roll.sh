@@ -104,5 +104,5 @@ done
 kubectl get nodes >/dev/null || fail "the API does not answer through the balancer"
 expect 0 update
 [ ! -s "$OUT" ] || fail "a second run printed records"
-expect 0 update --plan
+expect 0 update plan
 proved "cluster-reboot installs updates, and reboots only the host that needs it"

@@ -15,7 +15,7 @@ create_secret early
 kubectl patch secret early -p '{"immutable": true}' >/dev/null
 is_in_clear early || fail "the Secret is not in clear at first"
 add_cluster_setting 'encryption: {}'
-expect 1 up --plan
+expect 1 up plan
 assert_records 'any(.diff == "-providers: identity\n+providers: secretbox:key1\n")'
 expect 0 up
 assert_encrypted early secretbox key1

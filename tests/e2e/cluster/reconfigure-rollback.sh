@@ -31,7 +31,7 @@ printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyCon
 expect 1 up --extra proxy.yaml
 assert_records 'any(.step == "kube-proxy" and .error == "rolled-back")'
 expect 0 kubectl -n kube-system rollout status --timeout 5m daemonset/kube-proxy
-expect 0 up --plan
+expect 0 up plan
 proved "so is kube-proxy"
 
 # Nothing listens on this port of the hosts, so only imported images are available.
@@ -48,5 +48,5 @@ uses_repository() {
     | length >= 8 and all(startswith("localhost:5999/k8s/"))'
 }
 within 120 uses_repository
-expect 0 up --plan
+expect 0 up plan
 proved "the static pods, kube-proxy and CoreDNS move to another image repository once it has their images"

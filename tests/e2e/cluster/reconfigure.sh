@@ -51,10 +51,10 @@ add_cluster_setting 'kubelet: {flags: {node-labels: rack=r7}}'
 printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'metricsBindAddress: 0.0.0.0:10249' >proxy.yaml
 { ! serves_name && ! proxy_listens; } || fail "the settings are in effect before the change"
 kubectl -n kube-system get configmap kubeadm-config -o json | jq '.data[] |= sub("certSANs:"; "certSANs:\n  - by-hand.test")' | kubectl replace -f -
-expect 1 up --plan --extra proxy.yaml
+expect 1 up plan --extra proxy.yaml
 assert_records 'any(.check == "kubeadm-config" and (.why | contains("by-hand.test")))'
 kubectl -n kube-system get configmap kubeadm-config -o json | jq '.data[] |= sub("\n  - by-hand.test"; "")' | kubectl replace -f -
-expect 1 up --plan --extra proxy.yaml
+expect 1 up plan --extra proxy.yaml
 assert_records 'all(.record | IN("change", "change-summary")) and any(.host == "w1" and .diff == "-maxPods: 110\n+maxPods: 70\n") and any(.target == "daemonset/kube-proxy")'
 [ "$(cluster_fingerprint)" = "$before" ] || fail "the plan has changed a host"
 etcd=$(process_id cp1 etcd)
@@ -80,6 +80,6 @@ within 60 node_is "110 "
 { ! serves_name && ! is_token_accepted && ! proxy_listens; } || fail "a removed setting is still in effect"
 hosts exec cp1 test ! -e /etc/kubernetes/audit/policy.yaml || fail "the audit policy is left"
 [[ $(uploaded kubeadm-config) != *api.example* && $(uploaded kubeadm-config) != *audit* ]] || fail "removed settings are still uploaded"
-expect 0 up --plan
+expect 0 up plan
 end_job "$issuer_job"
 proved "removed settings are taken back"

@@ -16,7 +16,7 @@ hosts exec cp3 ip link set eth0 down
 expect 3 renew
 assert_records 'any(.check == "unreachable" and (.fix | contains("--select")))'
 before=$(etcd_pids)
-expect 1 renew --select 'name!=cp3' --plan
+expect 1 renew --select 'name!=cp3' plan
 expect 0 renew --select 'name!=cp3'
 assert_stderr "etcd is not restarted"
 [ "$(etcd_pids)" = "$before" ] || fail "a member of etcd was restarted"

@@ -42,7 +42,7 @@ opened_by_backup() {
 [ "$(opened_by_backup | wc -l)" = 14 ] || fail "the backup opens only: $(opened_by_backup | xargs)"
 
 before=$(cluster_fingerprint)
-expect 1 rotate --plan
+expect 1 rotate plan
 expect 2 rotate --select 'name!=w2'
 assert_stderr "w2 answers, and would be locked out"
 [ "$(cluster_fingerprint)" = "$before" ] || fail "a plan or a refused run has changed a host"

@@ -48,7 +48,7 @@ expect 0 calico v3.31.7 v3.31.7
 kubectl rollout status -n kube-system --timeout 3m daemonset/calico-node >/dev/null
 expect 1 calico v3.32.1 v3.31.7
 assert_records 'any(.check == "version" and .severity == "critical")'
-expect 1 calico v3.32.1 v3.32.1 --plan
+expect 1 calico v3.32.1 v3.32.1 plan
 assert_records 'any(.diff == "-calico v3.31.7\n+calico v3.32.1\n")'
 expect 0 calico v3.32.1 v3.32.1
 assert_records 'any(.record == "etcd-backup")'

@@ -41,7 +41,7 @@ expect 1 up --part packages
 expect 1 flow cluster-up "$WORK/platform.yaml"
 proved "a skipped version, a downgrade, a worker before the control plane, packages alone and unasked downtime are refused"
 
-expect 1 up --plan
+expect 1 up plan
 assert_records '[.[] | select(.diff // "" | test("^-[a-z-]+ 1.33.4\n[+][a-z-]+ 1.34.3\n$")) | "\(.host) \(.diff | split(" ")[0][1:])"] | sort ==
   ["cp1 kube-apiserver", "cp1 kube-controller-manager", "cp1 kube-scheduler", "cp1 kubeadm", "cp1 kubectl", "cp1 kubelet",
    "w1 kubeadm", "w1 kubectl", "w1 kubelet"]'

@@ -11,7 +11,7 @@ within 20 is_listening "$port"
 
 conformance hook-recv jenkins-run
 
-build() { "$BAREPLANE_BIN/jenkins-run" --url "$JENKINS_URL" --user timer --password env:PASSWORD --job shop/api --once RUN "$@"; }
+build() { "$BAREPLANE_BIN/jenkins-run" --url "$JENKINS_URL" --user timer --password env:PASSWORD --job shop/api --idempotency-param RUN "$@"; }
 export PASSWORD=secret
 expect 0 build --param RUN=7 --param END=SUCCESS
 expect 2 build --param RUN=7 --param END=FAILURE

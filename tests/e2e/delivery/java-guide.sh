@@ -30,7 +30,7 @@ publish_java_feeds
 site_job python3 "$ROOT/tests/servers/feed-mirror.py" 8003 mirror requests
 within 20 is_listening 8003
 DOCKER_CONFIG=$WORK expect 0 sh -c "$(guide 'The vulnerability database' text | cut -d ' ' -f 6-) --feed-mirror http://127.0.0.1:8003"
-printf 'version: 1\nunjudged: warn\n' >scan-policy.yaml
+printf 'version: 1\nincomplete_scan: warn\n' >scan-policy.yaml
 DPKG_DEB_COMPRESSOR_TYPE=none expect 0 "$ROOT/scripts/deb" "$WORK/packages" bareplane-{common,delivery,images}
 use_lenient_scanner
 read -r _ _ arguments < <(guide 'The CI image' sh)

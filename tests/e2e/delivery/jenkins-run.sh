@@ -20,16 +20,16 @@ python3 "$ROOT/tests/standins/jenkins.py" "$PORT" state 2>jenkins.log &
 JENKINS=$!
 within 20 is_listening "$PORT"
 export PASSWORD=secret
-RUN=(jenkins-run --url "http://127.0.0.1:$PORT" --user story --password env:PASSWORD --every 200ms --patience 30s --timeout 5m --job)
+RUN=(jenkins-run --url "http://127.0.0.1:$PORT" --user story --password env:PASSWORD --every 200ms --retry-timeout 30s --timeout 5m --job)
 run() { "${RUN[@]}" "$@"; }
 # request_count PATTERN: prints the number of matching requests that the stand-in received.
 request_count() { grep -c -- "$1" state/asked || true; }
 
-run shop/api --param RUN=1 --once RUN --follow --out log1 >one 2>err1 &
+run shop/api --param RUN=1 --idempotency-param RUN --follow --out log1 >one 2>err1 &
 FIRST_RUN_PID=$!
 within 20 grep -q queue/item/101/ state/asked
 # Simulate a user who presses "Retry" while the build runs.
-expect 0 run shop/api --param RUN=1 --once RUN --follow --out log2
+expect 0 run shop/api --param RUN=1 --idempotency-param RUN --follow --out log2
 assert_records 'length == 1 and .[0].attached and .[0].result == "success" and .[0].number == 1'
 cmp log2 state/log || fail "the second log is not the build's"
 wait "$FIRST_RUN_PID" || fail "status $?: $(cat err1)"
@@ -42,7 +42,7 @@ proved "despite 503s, closed connections and truncated responses, each log byte 
 # output files, so calls can run in parallel.
 assert_build_result() {
   OUT=$WORK/out-$2$1 ERR=$WORK/err-$2$1
-  expect "$1" run shop/api --param "RUN=$2$1" --param "END=$3" --once RUN --follow --out "log-$2$1" "${@:4}"
+  expect "$1" run shop/api --param "RUN=$2$1" --param "END=$3" --idempotency-param RUN --follow --out "log-$2$1" "${@:4}"
   assert_records ".[0].result == \"$2\""
 }
 assert_build_result 1 failure FAILURE &
@@ -69,7 +69,7 @@ proved "a multibranch project is not a job, and a redirect is not a queued build
 
 expect 2 run shop/typed --param STAGE=prd
 assert_stderr 'STAGE must be one of "test", "prod"'
-expect 2 run shop/typed --param TICKET=x --once TICKET
+expect 2 run shop/typed --param TICKET=x --idempotency-param TICKET
 assert_stderr 'an invalid value of TICKET'
 # The first request lacks the crumb.
 [ "$(request_count 'typed/buildWithParameters')" = 2 ] || fail "an invalid request was sent or repeated"
@@ -78,9 +78,9 @@ proved "an invalid parameter is status 2, and is not retried"
 # The server accepts a build, but the response is lost.
 expect 3 run shop/api --param RUN=5 --param END=LOST
 assert_stderr 'the build may have started'
-expect 0 run shop/api --param RUN=6 --param END=LOST --once RUN
+expect 0 run shop/api --param RUN=6 --param END=LOST --idempotency-param RUN
 [ "$(request_count 'RUN=6')" = 2 ] || fail "requested $(request_count 'RUN=6') times"
-proved "with --once, a lost response does not start a second build"
+proved "with --idempotency-param, a lost response does not start a second build"
 
 # cancel_by_signal RUN PATTERN: starts a build, and sends SIGTERM once the server has a request that matches PATTERN.
 cancel_by_signal() {
@@ -99,13 +99,13 @@ proved "a signal cancels the build, whether queued or running"
 wait "$HUDSON_START_PID" || fail "Hudson does not start: $(tail -n 3 hudson.err)"
 HUDSON=$(cat "$WORK/hudson/url")
 hudson_job lines 'for n in 1 2 3 4 5; do echo "$n: grün → €€€ $WHO"; sleep 0.7; done; printf "no line end"'
-expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --param 'WHO=a & b "c"' --once RUN --every 300ms --timeout 5m --follow --out log
+expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --param 'WHO=a & b "c"' --idempotency-param RUN --every 300ms --timeout 5m --follow --out log
 cmp log "$WORK/hudson/jobs/lines/builds/1/log" || fail "the log is not the build's"
 grep -qxF '5: grün → €€€ a & b "c"' log || fail "$(cat log)"
-expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --once RUN --timeout 5m --follow
+expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --idempotency-param RUN --timeout 5m --follow
 assert_records '.[0].attached and .[0].number == 1'
 cmp "$ERR" log || fail "standard error has another log"
 hudson_job broken 'exit 4'
-expect 1 jenkins-run --url "$HUDSON" --job broken --param RUN=1 --once RUN --every 300ms --timeout 5m --follow --out log
+expect 1 jenkins-run --url "$HUDSON" --job broken --param RUN=1 --idempotency-param RUN --every 300ms --timeout 5m --follow --out log
 assert_records '.[0].result == "failure"'
 proved "a real Hudson's log arrives byte for byte, even with split UTF-8 characters, and its build results are reported"

@@ -36,9 +36,9 @@ for task in failed canceled; do
 done
 expect 1 sonar --report-task <(report_task unjudged)
 assert_stderr 'shop has no gate'
-expect 0 sonar --none pass --report-task <(report_task unjudged)
+expect 0 sonar --if-no-gate pass --report-task <(report_task unjudged)
 expect 1 sonar --project new
-proved "a failed or cancelled analysis fails, and --none decides for a project without a gate"
+proved "a failed or cancelled analysis fails, and --if-no-gate decides for a project without a gate"
 
 expect 3 sonar --timeout 5s --report-task <(report_task endless)
 assert_stderr "it is still IN_PROGRESS"

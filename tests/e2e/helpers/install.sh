@@ -39,14 +39,13 @@ files() { (cd "$TREE" && for pattern; do compgen -G "packages/$pattern"; done | 
 apt install "$(files 'bareplane-common_*')"
 expect 2 in_tree "$TREE" bareplane cluster-up
 assert_stderr "install the package bareplane-cluster"
-expect 7 in_tree "$TREE" retry --attempts 1 -- sh -c 'exit 7'
+expect 7 in_tree "$TREE" bareplane-retry --attempts 1 -- sh -c 'exit 7'
 cp "$DEBIAN_PACKAGES"/retry_* "$WORK/packages"
 apt install "$(files 'retry_*')"
 expect 0 in_tree "$TREE" retry --times 1 -- true
 expect 0 in_tree "$TREE" bareplane retry --attempts 1 -- true
 apt remove retry
-expect 0 in_tree "$TREE" retry --attempts 1 -- true
-proved "retry is Debian's while that is installed, and ours before and after"
+proved "bareplane-retry is installed beside Debian's retry"
 
 mapfile -t all < <(files 'bareplane*')
 apt install "${all[@]}"
@@ -64,8 +63,6 @@ proved "the examples of Getting started print what it shows"
 
 expect 2 in_tree "$TREE" cluster-up
 assert_stderr "cluster-up takes a platform document"
-echo '{"record":"page-part","title":"Orders"}{"n":1}' | expect 0 in_tree "$TREE" stream-page Shop
-grep -q '<title>Shop' "$OUT" || fail "stream-page makes no page"
 expect 0 systemd-analyze verify --root="$TREE" --man=no bareplane-logs.service bareplane-bmc.timer
 proved "the installed scripts and systemd units find their commands"
 
@@ -89,7 +86,7 @@ printf 'FROM scratch\nADD tree.tar /\nCOPY debian /opt/debian\nCOPY debian/sourc
 expect 0 buildah build --quiet --tag localhost/debian:12 "$WORK/base"
 openssl_history "$WORK/history" "$DEBIAN"
 expect 0 vulndb-build -o "$WORK/vulns.db" --osv "$WORK/history"
-printf 'version: 1\nunjudged: warn\n' >"$WORK/policy.yaml"
+printf 'version: 1\nincomplete_scan: warn\n' >"$WORK/policy.yaml"
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$WORK/key.pem"
 openssl pkey -in "$WORK/key.pem" -pubout -out "$WORK/key.pub"
 PACKAGES=$WORK/packages BASE=localhost/debian:12 expect 0 "$ROOT/scripts/image" --ci --db "$WORK/vulns.db" --policy "$WORK/policy.yaml" --key "$WORK/key.pem" \
@@ -125,8 +122,5 @@ expect 0 sha256sum --check SHA256SUMS
 [ "$(wc -l <"$OUT")" = 3 ] || fail "not a package, a tar file and an SBOM"
 jq_check 'any(.components[]; .name == "clap") and all(.components[]; .name != "rdkafka")' ./*.cdx.json >/dev/null || fail "the SBOM is not that of the package"
 tar -xf ./*.tar.gz -C "$TREE/usr/local" --strip-components=1
-expect 0 in_tree "$TREE" sh -c 'retry -- bareplane inventory validate /usr/local/share/bareplane/examples/platform.yaml'
-apt install "$(files 'retry_*')"
-expect 7 in_tree "$TREE" /usr/local/bin/retry --timeout 1m -- sh -c 'exit 7'
-expect 0 in_tree "$TREE" /usr/local/bin/retry --times 1 -- true
+expect 0 in_tree "$TREE" sh -c 'bareplane-retry -- bareplane inventory validate /usr/local/share/bareplane/examples/platform.yaml'
 proved "a release has signed checksums, and its tar file works below /usr/local"

@@ -152,8 +152,8 @@ kafka-relay --brokers $AT --from topic:raw
 kafka-relay --brokers $AT --to topic:raw <row
 kafka-topics apply --pipeline pipeline.yaml
 $lake_query
-lake-sink --url file:lake --topic raw --in topic:raw --brokers $AT
-lake-sink --url s3://lake/shop --endpoint http://$AT --topic raw <row
+lake-sink --lake file:lake --topic raw --in topic:raw --brokers $AT
+lake-sink --lake s3://lake/shop --endpoint http://$AT --topic raw <row
 lake-sink --pipeline pipeline.yaml --step copy --in topics
 nifi-flow status shop --url http://$AT
 nosql-put --store dynamodb --endpoint http://$AT --table orders --pk id --version-field value <row

@@ -50,7 +50,7 @@ assert_run_prints 0 '' gone.log stays.log
 proved "lost data is reported once"
 
 # Use enough events that the spooled batch fails long before the input ends.
-ship_with_spool() { efk-ship --spool spool --url http://127.0.0.1:1 --index logs --patience 0s; }
+ship_with_spool() { efk-ship --spool spool --url http://127.0.0.1:1 --index logs --retry-timeout 0s; }
 expect 3 ship_with_spool <<<'{"message":"waiting"}'
 seq -f '{"message":"event %.0f"}' 1000000 >events
 expect 3 ship_with_spool <events

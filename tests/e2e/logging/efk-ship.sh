@@ -62,7 +62,7 @@ assert_stderr "line 8: document_parsing_exception"
 proved "each bad document goes to the reject file once, with the server's reason, and can be fixed and resent"
 
 start_fault_proxy mixed
-TARGET_URL=$PROXY_URL expect 0 ship --index logs-faults-x --bulk 50KiB --attempt 5s -v rows
+TARGET_URL=$PROXY_URL expect 0 ship --index logs-faults-x --bulk 50KiB --request-timeout 5s -v rows
 assert_stderr "+ 0 rejected + 0 not sent"
 [ "$(count logs-faults-x)" = 20000 ] || fail "$(count logs-faults-x) documents"
 [ "$(cut -d' ' -f2 mixed.faults | sort -u | wc -l)" = 5 ] || fail "not every fault occurred: $(sort -k2 mixed.faults | uniq -c -f1)"
@@ -76,7 +76,7 @@ elastic_do PUT /logs-full-x/_settings '{"index.blocks.write":false}' >/dev/null
 wait $! || fail "status $?"
 [ "$(count logs-full-x)" = 20000 ] || fail "$(count logs-full-x) documents"
 grep -q ' 401$' outage.faults || fail "no login was rejected after the outage"
-TARGET_URL=http://127.0.0.1:1 expect 3 ship --index logs-full-x --patience 1s rows
+TARGET_URL=http://127.0.0.1:1 expect 3 ship --index logs-full-x --retry-timeout 1s rows
 assert_stderr "20000 in = 0 put"
 proved "efk-ship retries through a server outage, the start after it, and a read-only index"
 

@@ -14,6 +14,6 @@ expect 1 es-query --url "http://127.0.0.1:$port" --index brief --expect 8 --time
 assert_stderr "found 7 documents, expected"
 proved "if only the last request times out, the previous count is reported with status 1"
 
-expect 3 es-query --url "http://127.0.0.1:$port" --index long --expect 8 --timeout 21s --attempt 1m
+expect 3 es-query --url "http://127.0.0.1:$port" --index long --expect 8 --timeout 21s --request-timeout 1m
 assert_stderr "no answer in time"
 proved "a server that has not responded for long gives status 3"

@@ -63,10 +63,10 @@ expect 2 send --tls --ca-file tls.crt rows
 assert_stderr "it requires a key"
 expect 2 send --tls --shared-key env:KEY rows
 assert_stderr certificate
-expect 3 send --shared-key env:KEY --attempt 1s --patience 0s rows
+expect 3 send --shared-key env:KEY --ack-timeout 1s --retry-timeout 0s rows
 assert_stderr "3000 in = 0 acknowledged + 0 rejected + 3000 not sent"
 stop_server
-expect 3 send --patience 1s rows
+expect 3 send --retry-timeout 1s rows
 assert_stderr "connection refused"
 proved "a wrong key or password is reported with the server's message, and an unreachable server gives status 3"
 
@@ -84,7 +84,7 @@ within 20 is_listening "$OTHER_PORT"
 (exec fluent-in --listen "127.0.0.1:$PORT" --state one --roll-age 100ms --into 'cat >>taken') 2>in.err &
 RECEIVER_PID=$!
 within 20 is_listening "$PORT"
-expect 0 fluent-out --to "127.0.0.1:$OTHER_PORT,127.0.0.1:$PORT" --attempt 5s -v rows
+expect 0 fluent-out --to "127.0.0.1:$OTHER_PORT,127.0.0.1:$PORT" --ack-timeout 5s -v rows
 assert_stderr "no answer in time"
 assert_stderr "3000 acknowledged + 0 rejected + 0 not sent; 3000 sent again"
 stop_server
@@ -112,7 +112,7 @@ proved "the receiver requires a client certificate, and accepts a valid one"
 receiver() { exec fluent-in --listen "127.0.0.1:$PORT" --state came --roll-bytes 200KiB --roll-age 100ms --into 'cat >"batch.$BAREPLANE_BATCH"'; }
 sender() {
   exec log-tail --state given --roll-bytes 300KiB --roll-age 100ms "$@" "$WORK/web.log" \
-    --into "log-parse --checkpoint parsed | fluent-out --to 127.0.0.1:$PORT --chunk 30KiB --patience 5s"
+    --into "log-parse --checkpoint parsed | fluent-out --to 127.0.0.1:$PORT --chunk 30KiB --retry-timeout 5s"
 }
 export -f receiver sender
 export WORK PORT

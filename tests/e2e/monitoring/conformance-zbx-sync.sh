@@ -20,7 +20,7 @@ done
 
 api() { zabbix_do "$zabbix" "$@"; }
 sync() { zbx-sync "$1" --url "$(cat "$zabbix/url")" --user Admin --password env:PASSWORD "${@:2}"; }
-apply() { sync apply --journal journal --reach snmp "$@"; }
+apply() { sync apply --journal journal --interfaces snmp "$@"; }
 # hosts NAME…: prints a host record for each name.
 hosts() {
   jq -nc '$ARGS.positional[] | {cluster: "lab", name: ., roles: [], ip: "10.1.0.1", labels: (if . == "db1" then {rack: "r3"} else {} end),
@@ -62,7 +62,7 @@ for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   expect 0 apply --prune one
   expect 1 sync undo --journal journal
   assert_records '.[0].current | contains("pre-shared key")'
-  expect 1 sync check --reach snmp two
+  expect 1 sync check --interfaces snmp two
   assert_records 'map(select(.status == "fail") | [.target, .check]) == [["db2", "monitored"]]'
   proved "${zabbix##*/}: a pruned host comes back with its settings, disabled if its key is lost; a disabled host is a finding"
 
@@ -72,9 +72,9 @@ for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   expect 0 apply --template Disks one
   expect 1 apply one
   assert_records 'map(.action // .current) == ["update", "item disk.free"]'
-  expect 1 sync check --reach snmp one
+  expect 1 sync check --interfaces snmp one
   api item.delete "$(api item.get '{"host": "db1"}' | jq -c 'map(.itemid)')" >/dev/null
-  expect 0 sync check --reach snmp one
+  expect 0 sync check --interfaces snmp one
   proved "${zabbix##*/}: the items of an unlinked template keep their history, and are a finding until they are deleted"
 
   hosts db1 db3 | expect 0 apply

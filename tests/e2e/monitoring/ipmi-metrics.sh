@@ -98,7 +98,7 @@ check_faults() {
   shift 2
   while [ $# -gt 0 ] && [ "$1" != -- ]; do faults+=("$1") && shift; done
   ipmi_faulty_up "$WORK" "${faults[@]}"
-  expect "$status" scrape "$FAULTY_IPMI" --attempt 500ms "${@:2}"
+  expect "$status" scrape "$FAULTY_IPMI" --request-timeout 500ms "${@:2}"
   assert_records ".[-1] | $filter"
   [ "$(cat sessions)" = 0 ] || fail "a session is left: ${faults[*]}"
 }
@@ -129,10 +129,10 @@ assert_records '.[-1].error == "refused"'
 proved "a wrong password, a dead host, and a full, an old and a stuck controller give distinct errors"
 
 # The fifth sensor hangs, so the first four are reported.
-expect 1 scrape "$FAULTY_IPMI" --groups sensors --attempt 1h --timeout 8s
+expect 1 scrape "$FAULTY_IPMI" --groups sensors --request-timeout 1h --timeout 8s
 assert_records '.[-1] | .error == "deadline" and .metrics == 4'
 [ "$(cat sessions)" = 0 ] || fail "the deadline left a session"
-scrape "$FAULTY_IPMI" --groups sensors --attempt 1h --timeout 1h >"$OUT" 2>"$ERR" &
+scrape "$FAULTY_IPMI" --groups sensors --request-timeout 1h --timeout 1h >"$OUT" 2>"$ERR" &
 within 30 grep -q 1 sessions
 # The function runs in a subshell, so the command is a child of $!.
 pkill -TERM -P $! -x ipmi-metrics || kill -TERM $!

@@ -56,7 +56,7 @@ assert_stderr "RAC0218"
 proved "when the BMC has no free session, requests use basic authentication, unless --auth session is given"
 
 bmc faulty expand=no hang=/Chassis/main/Sensors/s1 broken=/Chassis/main/Sensors/s2 html=/Chassis/main/Sensors/s4
-scrape 1 --target "web1=$faulty" --groups thermal,power --attempt 2s --tries 2
+scrape 1 --target "web1=$faulty" --groups thermal,power --request-timeout 2s --tries 2
 assert_records 'map(select(.record == "metric")) | length == 83'
 assert_records '.[-1].missed | map([(.id | split("/") | last), .error]) == [["s1","timeout"],["s2","truncated"],["s4","protocol"]]'
 assert_stderr "reading web1: /redfish/v1/Chassis/main/Sensors/s4: it answered with a web page"
@@ -65,13 +65,13 @@ proved "a resource that hangs, is truncated or returns HTML is reported, and doe
 
 bmc dead hang=/Chassis
 status=0
-redfish-metrics "${LOGIN[@]}" --target "web1=$dead" --timeout 60s --attempt 60s >"$OUT" 2>"$ERR" &
+redfish-metrics "${LOGIN[@]}" --target "web1=$dead" --timeout 60s --request-timeout 60s >"$OUT" 2>"$ERR" &
 scraper_pid=$!
 within 20 counters_match "$dead" '.sessions == 1 and .requests >= 2'
 kill -TERM $scraper_pid && wait $scraper_pid || status=$?
 [ $status = 3 ] || fail "status $status"
 assert_counters "$dead" '.sessions == 0'
-scrape 3 --target "web1=$dead" --timeout 2s --attempt 60s
+scrape 3 --target "web1=$dead" --timeout 2s --request-timeout 60s
 assert_records '.[0] | .error == "deadline"'
 assert_counters "$dead" '.sessions == 0'
 # The timeout ends while the BMC works on the login, its second request.

@@ -67,14 +67,14 @@ proved "SNMPv3 users authenticate with every algorithm"
 expect 2 get_uptime --user two --password env:WRONG --privacy-password env:PRIVACY
 assert_records '.[-1].error == "auth"'
 assert_stderr "wrong password of two"
-expect 2 get_uptime --user two --password env:AUTH --privacy-password env:WRONG --attempt 300ms
+expect 2 get_uptime --user two --password env:AUTH --privacy-password env:WRONG --request-timeout 300ms
 assert_records '.[-1].error == "auth"'
 assert_stderr "check --privacy-password"
 expect 2 get_uptime --user nobody --password env:AUTH
 assert_stderr "it has no user nobody"
 expect 2 get_uptime --user two --password env:AUTH
 assert_records '.[-1].error == "forbidden"'
-expect 3 get_uptime --community env:WRONG --attempt 300ms
+expect 3 get_uptime --community env:WRONG --request-timeout 300ms
 assert_records '.[-1].error == "timeout"'
 assert_stderr "the community"
 expect 3 snmp-metrics --target "127.0.0.1:$(free_port)"
@@ -197,11 +197,11 @@ background relay snmp_oracle relay "$narrow" "${recorded#*:}" 300
 background circle snmp_oracle circle "$circle"
 within 20 is_udp_listening "$narrow"
 within 20 is_udp_listening "$circle"
-MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --walk 1.3.6.1.2.1.33 --attempt 500ms
+MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --walk 1.3.6.1.2.1.33 --request-timeout 500ms
 cp "$OUT" ours
 snmpbulkwalk -v2c -c eaton-93e-80 -On -Ot -Oe -Ox "$recorded" 1.3.6.1.2.1.33 >theirs
 snmp_oracle same ours theirs || fail "values were lost with the large responses"
-MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --profile ups --attempt 500ms
+MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --profile ups --request-timeout 500ms
 expect 2 snmp-metrics --target "127.0.0.1:$circle" --walk 1.3.6.1
 assert_records '.[-1].error == "loop"'
 proved "a walk requests fewer values when large responses are lost, and stops at an OID loop; responses may come from another address"
@@ -211,7 +211,7 @@ background old snmp_oracle old "$simple" "${recorded#*:}"
 within 20 is_udp_listening "$simple"
 for version_flag in '' --v1; do
   # shellcheck disable=SC2086 # one option or none
-  MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$simple" --community env:MACHINE $version_flag --walk 1.3.6.1.2.1.33 --attempt 500ms
+  MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$simple" --community env:MACHINE $version_flag --walk 1.3.6.1.2.1.33 --request-timeout 500ms
   snmp_oracle same "$OUT" theirs || fail "the walk of an old agent differs"
 done
 proved "agents without GetBulk, or with only SNMPv1, give the same values"

@@ -60,7 +60,7 @@ check_server() {
   cd "$dir"
   cp ../hosts .
   sync=(--url "$(cat "$dir/url")" "${LOGIN[@]}" --template "Bareplane machine" --tag 'rack={rack}' --group 'Kubernetes/{role}'
-    --macro '{$BMC}=env:BMC' --macro '{$PLACE}={rack}' --reach 'agent,ipmi,snmp')
+    --macro '{$BMC}=env:BMC' --macro '{$PLACE}={rack}' --interfaces 'agent,ipmi,snmp')
   send=(zbx-send --server "127.0.0.1:$(cat "$dir/port")")
 
   expect 1 zbx-sync plan "${sync[@]}" hosts
@@ -77,9 +77,9 @@ check_server() {
   zbx-lld m1.ndjson | cmp - <(shuf m1.ndjson | jq -c 'if .value then .value += 1 else . end' | zbx-lld) || fail "another order gives another discovery"
   expect 1 zbx-lld <(machine m1 false)
   assert_stderr 'gave a partial reading'
-  expect 0 zbx-lld --pass m1.ndjson
+  expect 0 zbx-lld --passthrough m1.ndjson
   cp "$OUT" everything
-  expect 0 "${send[@]}" --await-items 60s -v everything
+  expect 0 "${send[@]}" --discovery-timeout 60s -v everything
   assert_stderr '18 in .* = 18 taken .* 1 absent'
   for id in Fans/0 '"Fan 1, left"' 'say "hi"' '"\"both\", even"' '"Lüfter [2]"' '"[3"' '" 4"' 'a\b' 'a=b c=d'; do
     within 20 history_is "$dir" "bareplane[fan_speed_rpm,$id]" '["4200.5"]'
@@ -128,7 +128,7 @@ check_server() {
   zabbix_do "$dir" host.get '{"filter": {"host": ["m1"]}}' | jq -c '.[] | [range(200) as $n | {hostid, name: "i\($n)", key_: "i[\($n)]", type: 2, value_type: 0}]' >items
   zabbix_do "$dir" item.create "$(cat items)" >/dev/null
   jq -nc --argjson day "$DAY" 'range(60000) | {host: "m1", key: "i[\(. % 200)]", value: ., clock: ($day + .)}' >many
-  expect 0 "${send[@]}" --await-items 60s <(jq -nc '{host: "m1", key: "i[199]", value: 0}')
+  expect 0 "${send[@]}" --discovery-timeout 60s <(jq -nc '{host: "m1", key: "i[199]", value: 0}')
   expect 3 zbx-send --server 127.0.0.1:1 --tries 1 --spool "$dir/spool" <(head -n 30000 many)
   assert_stderr '30000 values are in the spool'
   tail -n 30000 many >rest

@@ -44,7 +44,7 @@ for version in 6.0 7.0; do
   assert_encryption "2|2|$SECOND"
   proved "$version: unencrypted connections are noticed; the key is rotated, removed and restored"
 
-  kept=(--reach snmp --template 'Bareplane checks' --bmc-template 'Bareplane machine')
+  kept=(--interfaces snmp --template 'Bareplane checks' --bmc-template 'Bareplane machine')
   snmp=("${kept[@]}" --snmp-user monitor --snmp-auth sha256 --snmp-password env:FIRST --snmp-privacy aes256 --snmp-privacy-password env:SECOND)
   snmp_details() { zabbix_sql "$zabbix" 'SELECT DISTINCT version, securityname, securitylevel, authprotocol, privprotocol, authpassphrase FROM interface_snmp'; }
   expect 0 sync apply "${journal[@]}" "${snmp[@]}" hosts

@@ -56,7 +56,7 @@ addons "{name: operator, manifest: operator.yaml, sha256: '$(echo other | sha256
 expect 2 up
 assert_stderr "add-on operator: its sha256" && assert_stderr "does not have the version 1.2.4"
 addons "$operator, $(shop 2)"
-expect 1 up --plan
+expect 1 up plan
 assert_changes '["create add-on operator", "create add-on shop"]'
 [ -z "$(kubectl get namespace operators shop --ignore-not-found)" ] || fail "something was installed"
 proved "wrong checksums and versions are all named, and a plan installs nothing"
@@ -72,7 +72,7 @@ proved "a chart that needs an earlier add-on's definition is installed and waite
 
 kubectl -n shop scale deployment shop --replicas 0
 kubectl delete configmap elsewhere
-expect 1 up --plan
+expect 1 up plan
 assert_records 'any(.path == "add-on shop" and (.diff | contains("+  replicas: 2")))'
 expect 0 up
 { [ "$(ready)" = 2 ] && kubectl get configmap elsewhere; } || fail "the edits are not repaired"
@@ -132,7 +132,7 @@ sed "s|$pause|lab.example/missing:1|; /replicas/d; 1,/^---/d" chart/templates/al
 addons "{name: broken, manifest: broken.yaml, timeout_s: 3}, {name: shop, remove: true}"
 expect 1 up
 assert_records 'any(.check == "addon-ready") and all(.path != "add-on shop")'
-expect 1 up --plan
+expect 1 up plan
 proved "a foreign object is refused, and an add-on that is not ready stops the later ones and stays pending"
 
 cp base.yaml platform.yaml

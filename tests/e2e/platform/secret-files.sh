@@ -113,7 +113,8 @@ while [ $# -gt 0 ]; do
   shift
 done
 END
-for name in hosts-render kubeadm-{init,join} node-{prep,roll,step} repo-setup runtime-config; do printf '#!/bin/sh\n' >"../commands/$name"; done
+for name in hosts-render kubeadm-{init,join,renew} node-{agents,prep,roll} repo-setup runtime-config; do printf '#!/bin/sh\n' >"../commands/$name"; done
+printf '#!/bin/sh\necho %s\n' "$("$BAREPLANE_BIN/node-step" --version)" >../commands/node-step
 chmod +x ../{client,commands}/*
 ln -s "$ROOT"/scripts/cluster-up ../client
 

@@ -18,7 +18,7 @@ PYTHONPATH=$ROOT/tests/standins python3 -B - >posts <<'END' &
 import http_stub
 class Handler(http_stub.Handler):
     def do_POST(self):
-        print(self.read_body().decode() if self.path == '/secret[1]"' else "wrong path", flush=True)
+        print(self.read_body().decode() if self.path == '/secret[1]%22' else "wrong path", flush=True)
         self.respond(200, b"")
 http_stub.Server("8000", Handler).serve_forever()
 END

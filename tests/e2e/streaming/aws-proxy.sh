@@ -35,14 +35,14 @@ assert_proxied "$GATEWAY"
 proved "STS and the service are trusted by the profile's ca_bundle, --ca-file or --fingerprint, and not without"
 
 export AWS_CA_BUNDLE=ca.pem
-expect 0 behind_proxy lake-sink --url s3://lake/far --topic t --in rows
+expect 0 behind_proxy lake-sink --lake s3://lake/far --topic t --in rows
 assert_records '.[0].rows == 1'
 assert_proxied "$GATEWAY"
 expect 2 behind_proxy nosql-put --store dynamodb --table absent --pk id --version-field rev --in rows
 assert_stderr no_such_table
 assert_proxied "$GATEWAY"
 expect 3 behind_proxy "${PARAMS[@]}" --proxy none
-expect 3 behind_proxy env NO_PROXY="$FAR_HOST" lake-sink --url s3://lake/far --topic t --in rows
+expect 3 behind_proxy env NO_PROXY="$FAR_HOST" lake-sink --lake s3://lake/far --topic t --in rows
 assert_not_proxied
 proved "S3 and DynamoDB are reached through HTTPS_PROXY, and not with --proxy none or NO_PROXY"
 

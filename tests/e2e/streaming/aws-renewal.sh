@@ -40,7 +40,7 @@ streams_until_sessions() { send_row && sleep 0.2 && [ "$(roles_sessions_used)" -
 revoke_all() { awk '$1 == "issued" {print $2}' roles/log >roles/revoked; }
 assert_lake_rows() { jq_check -s "map(.rows) | add == $ROWS" "$OUT" >/dev/null || fail "the lake lacks some of $ROWS rows: $(cat "$OUT")"; }
 echo '{"id": "int", "rev": "int", "city": "string"}' >schema.json
-sink() { lake-sink --url "s3://lake/$1" --topic t --row-schema schema.json --partition city --roll-age 200ms --tries 30 "${@:2}"; }
+sink() { lake-sink --lake "s3://lake/$1" --topic t --row-schema schema.json --partition city --roll-age 200ms --tries 30 "${@:2}"; }
 put() { nosql-put --store dynamodb --table rows --pk id --version-field rev --tries 30; }
 
 echo 4 >roles/lifetime
@@ -49,7 +49,7 @@ within 60 streams_until_sessions 4
 end_stream 0
 assert_lake_rows
 roles_last 'accepted .* s3 eu-west-1' || fail "the region is not the instance's"
-AWS_EC2_METADATA_DISABLED=false expect 0 lake-sink --check --url s3://lake/instance
+AWS_EC2_METADATA_DISABLED=false expect 0 lake-sink --check --lake s3://lake/instance
 proved "lake-sink writes every row through four sessions of an instance's role"
 
 printf token-of-the-tests >token

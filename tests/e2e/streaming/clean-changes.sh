@@ -92,7 +92,7 @@ assert_refused "${windows[@]}" --time ts --key ward --envelope cleaned
 assert_refused "${windows[@]}" --time after.seen --key ward changes
 assert_refused stream-agg --window tumbling:1h --watermark 1h --agg n=count --time after.seen --key ward --brokers "$KAFKA" \
   --from topic:patients --to topic:raw --group wards --until end
-expect 2 lake-sink --url file:lake --partition ward --reject rejected --in changes
+expect 2 lake-sink --lake file:lake --partition ward --reject rejected --in changes
 assert_stderr "the table has no key"
 assert_refused warehouse-load apply --url "$url" --table copy --reject rejected --in changes
 cat pipeline.yaml - >counted.yaml <<END
@@ -103,7 +103,7 @@ END
 assert_refused spark-render --pipeline counted.yaml --step wards
 expect 0 "${windows[@]}" --time after.seen --key op changes
 assert_records '[.[].n] | add == 5'
-expect 0 lake-sink --url file:lake --keep-changes --partition op --in changes
+expect 0 lake-sink --lake file:lake --keep-changes --partition op --in changes
 assert_records '[.[].rows] | add == 8'
 proved "steps that expect plain columns refuse change records; steps that name the envelope's fields accept them"
 

@@ -16,7 +16,7 @@ sql() { postgres_do "$WORK/pg" -At "${@/#/--command=}"; }
 dump() { "$(postgres_bin)/pg_dump" --clean "$url" "$@" >dump.sql; }
 restore() { postgres_do "$WORK/pg" -f dump.sql >/dev/null; }
 
-store() { expect 0 lake-sink --url file:lake --topic T --source "from$1" < <(printf '{"id":%s}\n' "$@"); }
+store() { expect 0 lake-sink --lake file:lake --topic T --source "from$1" < <(printf '{"id":%s}\n' "$@"); }
 append() { warehouse-load apply --url "$url" --table facts --lake file:lake --on-empty refill; }
 assert_loaded() {
   expect 0 append
@@ -59,7 +59,7 @@ follow() {
   db-extract --url "$url" --table orders --mode cdc --slot orders --state state --until now "$@" \
     --into "jq -c 'select(.after.id != 99)' | warehouse-load apply --url $url --table copy --mode merge --key id" \
     --into "jq -c 'select(.after.id != 99)' | nosql-put --store redis --url redis://127.0.0.1:$(cat redis/redis.port) --table t --pk id" \
-    --into 'lake-sink --url file:changes --topic T'
+    --into 'lake-sink --lake file:changes --topic T'
 }
 rows() { sql "SELECT to_jsonb(t) FROM $1 t WHERE id <> 99" | jq -Sc . | sort; }
 assert_followed() {

@@ -83,12 +83,12 @@ for row in duckdb.sql(sys.argv[2].replace('@', \"read_parquet('\" + sys.argv[1] 
 assert_same() { diff "$1" "$2" >"$OUT" || fail "$3: $(grep -c '^<' "$OUT") are on one side, $(grep -c '^>' "$OUT") on the other: $(head -3 "$OUT")"; }
 row_count() { sql "SELECT count(*) FROM orders"; }
 
-run_with_kills lake 900 --into "record-clean --rule 'trim: [country]' --rule 'drop: [note]' | lake-sink --url file:lake --topic orders"
+run_with_kills lake 900 --into "record-clean --rule 'trim: [country]' --rule 'drop: [note]' | lake-sink --lake file:lake --topic orders"
 remove_dead_files file:lake
 query_lake lake 'SELECT id FROM @ ORDER BY id' >got
 sql 'SELECT id FROM orders ORDER BY id' >want
 assert_same got want lake
-expect 0 lake-sink --check --url file:lake
+expect 0 lake-sink --check --lake file:lake
 proved "record-clean, lake: $(row_count) rows, each once; $KILL_SUMMARY"
 
 run_with_kills table 900 --columns amount,country --into "jq -c . | warehouse-load apply --url '$PG' --table sales"
@@ -97,7 +97,7 @@ sql 'SELECT amount, country, count(*) FROM orders GROUP BY 1, 2 ORDER BY 1, 2' >
 assert_same got want warehouse
 proved "jq, warehouse: $(row_count) rows, including identical ones; $KILL_SUMMARY"
 
-run_with_kills split 1500 --into "jq -c 'del(.note)' | nosql-put --store redis --url redis://127.0.0.1:$(cat redis.port) --table orders --pk id --newer-by id" \
+run_with_kills split 1500 --into "jq -c 'del(.note)' | nosql-put --store redis --url redis://127.0.0.1:$(cat redis.port) --table orders --pk id --version-field id" \
   --into "kafka-relay --raw --key id --to topic:orders --eos --txn-id split --brokers '$KAFKA'"
 sql 'SELECT id FROM orders ORDER BY id' >want
 redis_do "$WORK" --scan --pattern 'orders:*' | cut -d: -f2 | sort -n >got
@@ -107,7 +107,7 @@ assert_same got want "the topic"
 proved "a split, Redis and a topic: $(row_count) rows, each once in both; $KILL_SUMMARY"
 
 run_with_kills windows 900 --into "record-clean --rule 'drop: [note]' | stream-agg --checkpoint windows.cp --window tumbling:1m --time ts --key country \
-  --agg n=count,sum:amount --watermark 0s | lake-sink --url file:minutes --topic minutes"
+  --agg n=count,sum:amount --watermark 0s | lake-sink --lake file:minutes --topic minutes"
 remove_dead_files file:minutes
 query_lake minutes "SELECT strftime(window_start AT TIME ZONE 'UTC', '%Y-%m-%d %H:%M'), country, n, sum_amount::decimal(18,2) FROM @ ORDER BY 1, 2" >got
 last=$(sql "SELECT to_char(date_trunc('minute', max(ts)) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI') FROM orders")

@@ -43,10 +43,10 @@ expect 0 kafka-relay --brokers "$KAFKA" --from topic:V --to topic:P --group copy
 assert_stderr 'starts over'
 proved "a group that lost its offsets does not restart silently"
 
-expect 0 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
+expect 0 lake-sink --brokers "$KAFKA" --in topic:V --until end --lake file:lake
 kafka_recreate V 3
 put '{"at":"2026-05-05T08:10:00Z","n":4}'
-expect 2 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
+expect 2 lake-sink --brokers "$KAFKA" --in topic:V --until end --lake file:lake
 assert_stderr 'created again'
 proved "a recreated topic is not mistaken for the old one"
 

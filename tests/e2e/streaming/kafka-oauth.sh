@@ -83,7 +83,7 @@ END
   expect 0 kafka-lag --pipeline "$1.yaml" --step minutes --max 0
   expect 0 kafka-relay --pipeline "$1.yaml" --raw --from "topic:$1-P" --until end
   assert_records '(map(.n) | add) == 100'
-  expect 0 lake-sink --in "topic:$1-V" --url "file:$WORK/lake" --brokers "$2" --security "file:$1" --until end
+  expect 0 lake-sink --in "topic:$1-V" --lake "file:$WORK/lake" --brokers "$2" --security "file:$1" --until end
   assert_records '(map(.rows) | add) == 100'
 }
 use_all_commands oidc "$OIDC"

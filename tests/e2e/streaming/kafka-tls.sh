@@ -84,7 +84,7 @@ expect 0 kafka-relay "${PLAIN[@]}" --raw --from topic:P --until end
 assert_records '(map(.n) | add) == 1000'
 expect 0 kafka-lag --pipeline pipeline.yaml --step minutes --max 0
 expect 0 kafka-lag "${PLAIN[@]}" --group copy --topic V --max 0
-expect 0 lake-sink --in topic:P --url "file:$WORK/lake" --brokers "$HERE" --security env:SCRAM --until end
+expect 0 lake-sink --in topic:P --lake "file:$WORK/lake" --brokers "$HERE" --security env:SCRAM --until end
 proved "stream-agg, kafka-lag and lake-sink over the same connection"
 
 # assert_refused STATUS PATTERN COMMAND…: asserts the status and the error, and that the password is not printed.

@@ -15,18 +15,18 @@ seaweedfs_up "$WORK"
 row() { printf '{"ts":"2026-01-%02dT00:00:00Z","name":"%s","n":%d}\n' "$1" "$2" "$1"; }
 for day in 1 2 3; do for name in "it's" 'a/b=c' 'x`y' 'back\\\\slash' é ''; do row "$day" "$name"; done; done >rows
 tail -6 rows >last
-sink() { lake-sink --url "$1" --topic "it-s.P" --partition 'topic,dt=day(ts),name' --spool "$WORK" --in "$2" "${@:3}"; }
+sink() { lake-sink --lake "$1" --topic "it-s.P" --partition 'topic,dt=day(ts),name' --spool "$WORK" --in "$2" "${@:3}"; }
 for url in file:lake s3://lake/place; do
   expect 0 sink "$url" rows
   expect 0 sink "$url" last --append
-  expect 0 lake-sink -v --check --url "$url"
+  expect 0 lake-sink -v --check --lake "$url"
   assert_stderr "24 files, 24 rows; 0 problems"
 done
 proved "an intact lake passes the check, locally and in S3"
 
 # assert_damaged URL FILE
 assert_damaged() {
-  expect 1 lake-sink --check --url "$1"
+  expect 1 lake-sink --check --lake "$1"
   jq_check -s --arg file "$2" 'length == 1 and (.[0] | .check == "file-damaged" and .status == "fail" and (.file | endswith($file)))' \
     "$OUT" >/dev/null || fail "the damage of $2 is not reported"
 }
@@ -38,8 +38,8 @@ assert_damaged file:lake "$data_file"
 head -c "$(stat -c %s intact)" /dev/zero >"lake/$data_file"
 assert_damaged file:lake "$data_file"
 cp intact "lake/$data_file"
-expect 0 lake-sink --check --url file:lake
-echo '{"n":1}' | expect 0 lake-sink --url s3://lake/small
+expect 0 lake-sink --check --lake file:lake
+echo '{"n":1}' | expect 0 lake-sink --lake s3://lake/small
 data_file=$(jq -r .file "$OUT")
 s3_remove lake "small/$data_file"
 assert_damaged s3://lake/small "$data_file"

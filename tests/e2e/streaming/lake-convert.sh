@@ -14,7 +14,7 @@ restore() { rm -rf lake && cp -r "$STORED/$1/lake" lake; }
 count() { lake-query --lake file:lake --sql "SELECT count(*) AS n FROM $1" | jq .n; }
 assert_count() { [ "$(count "$1")" = "$2" ] || fail "$1 has $(count "$1") rows, not $2"; }
 convert() { lake-sink --in lake:file:lake "$@"; }
-load_rows() { lake-sink --url file:lake --topic rows --partition 'topic,dt=day(ts)' --in "$STORED/lake/rows.ndjson" "$@"; }
+load_rows() { lake-sink --lake file:lake --topic rows --partition 'topic,dt=day(ts)' --in "$STORED/lake/rows.ndjson" "$@"; }
 
 restore lake
 find lake -type f -exec sha256sum {} + >before
@@ -22,7 +22,7 @@ expect 2 load_rows
 assert_stderr 'convert it: lake-sink --in lake:file:lake$'
 for option in --check --compact --expire "--messages --in $STORED/lake/messages.ndjson"; do
   # shellcheck disable=SC2086 # an option with its value
-  expect 2 lake-sink --url file:lake $option
+  expect 2 lake-sink --lake file:lake $option
   assert_stderr 'convert it: lake-sink --in lake:file:lake$'
 done
 [ "$(find lake -type f | wc -l)" = "$(wc -l <before)" ] || fail "a refused run has written files"
@@ -60,7 +60,7 @@ proved "after $((step / 5)) kills each row is there once, queries never saw anot
 expect 0 load_rows -v
 assert_stderr '30 in = 15 written + 15 held already'
 assert_table "$STORED/lake/rows.ndjson" lake/rows --lake file:lake
-expect 0 lake-sink --url file:lake --messages --in "$STORED/lake/messages.ndjson"
+expect 0 lake-sink --lake file:lake --messages --in "$STORED/lake/messages.ndjson"
 jq -c .value "$STORED/lake/messages.ndjson" >values
 assert_table values lake/v --lake file:lake
 proved "a file and a topic continue at their offsets"
@@ -83,11 +83,11 @@ expect 0 pyiceberg describe lake/events
 assert_records '.[0] | (.properties."bareplane.converted" | fromjson | .sequence_number) == 1 and (.operations | length) == 2'
 proved "an interrupted commit of messages is completed after the conversion; a batch waits for its source"
 
-batch() { seq -f '{"id":%g}' "$2" "$3" | BAREPLANE_BATCH=shop-$1 lake-sink --url file:lake --topic batches; }
+batch() { seq -f '{"id":%g}' "$2" "$3" | BAREPLANE_BATCH=shop-$1 lake-sink --lake file:lake --topic batches; }
 mv late/* lake/_log/
 expect 2 batch 3 7 9
 assert_stderr 'after its conversion'
-expect 2 lake-sink --url file:lake --check
+expect 2 lake-sink --lake file:lake --check
 expect 2 lake-query --lake file:lake --sql 'SELECT count(*) FROM batches'
 expect 0 convert
 expect 0 batch 2 4 6
@@ -95,7 +95,7 @@ expect 0 batch 3 7 9
 seq -f '{"id":%g}' 9 >want
 assert_table want lake/batches --lake file:lake
 assert_count events 6
-expect 0 lake-sink --url file:lake --check
+expect 0 lake-sink --lake file:lake --check
 proved "a writer that commits after the conversion is noticed, and its rows are added once"
 
 withhold

@@ -14,7 +14,7 @@ trap 'status=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $st
 load() {
   rm -f rejects
   expect 0 db-extract --url "$1" --table "$2" --mode incremental --cursor id --state "$2-$3.state" \
-    --into "lake-sink --topic $2 ${*:4} --url file:$2-$3 --reject rejects"
+    --into "lake-sink --topic $2 ${*:4} --lake file:$2-$3 --reject rejects"
   remove_dead_files "file:$2-$3"
 }
 # assert_column TABLE COLUMN EXPECTED: compares the values after the first row, in all lakes of the table.
@@ -71,7 +71,7 @@ postgres_do pg -c "CREATE TABLE periods(id int, until date, n int, PRIMARY KEY(i
   INSERT INTO periods VALUES (1, 'infinity', 1), (2, 'infinity', 2), (3, 'infinity', 3)"
 follow() {
   expect 0 db-extract --url "$PG" --table periods --mode cdc --slot periods --publication periods --state periods.state --until now \
-    --into 'lake-sink --topic periods --url file:periods --reject periods.rejects'
+    --into 'lake-sink --topic periods --lake file:periods --reject periods.rejects'
 }
 follow
 postgres_do pg -c "DELETE FROM periods WHERE id = 1; UPDATE periods SET until = '2026-01-31' WHERE id = 2; UPDATE periods SET n = 4 WHERE id = 3"

@@ -22,7 +22,7 @@ def roll_back(name, index):
     table.manage_snapshots().rollback_to_snapshot(table.snapshots()[index].snapshot_id).commit()
 $1"
 }
-sink() { lake-sink --catalog "$CATALOG" --url file:tables --namespace "$@"; }
+sink() { lake-sink --catalog "$CATALOG" --lake file:tables --namespace "$@"; }
 rows() { jq -nc "range($1; $2 + 1) | {id: .}"; }
 # assert_rows NAMESPACE TABLE FIRST LAST
 assert_rows() { rows "$3" "$4" >want && assert_table want "rest:$1.$2" --catalog "$CATALOG" --namespace "$1"; }
@@ -92,7 +92,7 @@ s3_get lake bucket
 [ "$(find bucket/data -type f | wc -l)" = 1 ] || fail "the table's data path has not just the compacted file: $(find bucket -type f)"
 proved "the catalog's URL, token and storage credentials are used and renewed; a table keeps its data path and its key"
 
-rows 1 2 | expect 0 lake-sink --url file:plain --table-format iceberg --topic t
+rows 1 2 | expect 0 lake-sink --lake file:plain --table-format iceberg --topic t
 version=plain/t/metadata/v2.metadata.json
 jq '.["format-version"] = 1 | .schema = .schemas[0] | .["partition-spec"] = []
   | del(.schemas, .["current-schema-id"], .["partition-specs"], .["default-spec-id"])' $version | gzip >packed

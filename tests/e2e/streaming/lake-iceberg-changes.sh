@@ -22,10 +22,10 @@ extract() {
   db-extract -q --url "postgres://postgres@127.0.0.1:$(cat pg/port)/postgres" --table orders --mode cdc --publication orders --slot "$1" \
     --state "$1.state" --until now --accept-schema --into "$2"
 }
-consume() { lake-sink --brokers "$KAFKA" --in topic:orders --until end --url file:relayed --key id --partition city; }
+consume() { lake-sink --brokers "$KAFKA" --in topic:orders --until end --lake file:relayed --key id --partition city; }
 # synchronize [STEP]: kills lake-sink at that link call first, if it makes so many.
 synchronize() {
-  local direct='lake-sink --url file:direct --topic orders --partition city'
+  local direct='lake-sink --lake file:direct --topic orders --partition city'
   local killer="strace -f -qq -o /dev/null -e trace=linkat -e inject=linkat:signal=KILL:when=${1:-99}"
   printf '#!/bin/sh\nexec $(cat killer) %s\n' "$direct" >sink.sh
   echo "$killer" >killer
@@ -53,7 +53,7 @@ proved "updates, deletes and key changes are applied, and long values that did n
 sql "DELETE FROM orders WHERE id < 10; ALTER TABLE orders ADD coupon text, ALTER amount TYPE numeric(12,3);
   UPDATE orders SET coupon = 'SAVE', amount = amount + 0.001 WHERE id % 4 = 0"
 synchronize 2
-for lake in direct relayed; do expect 0 lake-sink --url file:$lake --compact --expire --retain 0s; done
+for lake in direct relayed; do expect 0 lake-sink --lake file:$lake --compact --expire --retain 0s; done
 sql "DELETE FROM orders WHERE id % 11 = 0"
 synchronize 1
 expect 0 lake-query --lake file:direct --sql 'SELECT id FROM orders WHERE id >= 0 LIMIT 150'
@@ -65,7 +65,7 @@ sql "TRUNCATE orders"
 insert 440 470
 synchronize 3
 expect 0 kafka-relay --brokers "$KAFKA" --from topic:orders --until end --raw --state raw.state --roll-bytes 4KiB \
-  --into 'lake-sink --url file:merged --topic orders --key id'
+  --into 'lake-sink --lake file:merged --topic orders --key id'
 assert_table source.json merged/orders --lake file:merged
 sql "TRUNCATE orders"
 synchronize
@@ -84,7 +84,7 @@ kafka_topic keyless 2
 send_change() { printf '{"record":"row_change","op":"%s","after":{"id":1,"v":"%s"},"src":{"lsn":"0/%s","seq":1}}\n' "${@:2}" | kcat -b "$KAFKA" -P -t keyless -p "$1"; }
 send_change 1 c old 8
 send_change 0 u new 9
-keyless() { lake-sink --url file:keyless --key id --brokers "$KAFKA" --in topic:keyless --until end; }
+keyless() { lake-sink --lake file:keyless --key id --brokers "$KAFKA" --in topic:keyless --until end; }
 expect 0 keyless
 echo '{"id":1,"v":"new"}' >want
 assert_table want keyless/keyless --lake file:keyless
@@ -99,9 +99,9 @@ cat >debezium <<'END'
 {"before":{"id":1,"text":null},"after":null,"source":{"lsn":3},"op":"d"}
 {"before":null,"after":{"id":5,"text":"__debezium_unavailable_value"},"source":{"lsn":3},"op":"c"}
 END
-expect 2 lake-sink --url file:foreign --topic t --in debezium
+expect 2 lake-sink --lake file:foreign --topic t --in debezium
 assert_stderr "--key"
-expect 0 lake-sink --url file:foreign --topic t --key id --in debezium
+expect 0 lake-sink --lake file:foreign --topic t --key id --in debezium
 printf '%s\n' '{"id":2,"text":"b"}' '{"id":5,"text":"long"}' >want
 assert_table want foreign/t --lake file:foreign
 proved "Debezium's envelope is applied too, and needs a key"

@@ -37,7 +37,7 @@ edit() { jq -c "$1" want >next && mv next want; }
 
 jq -nc 'range(400) | {id: ., amount: (. % 97), note: "n\(.)", ts: (1767225600 + . * 600 | todate)}' >rows
 for kind in rest local; do
-  place=(--url file:shop --table-format iceberg)
+  place=(--lake file:shop --table-format iceberg)
   [ $kind = local ] || place=(--catalog "$CATALOG" --namespace shop)
   load() { lake-sink "${place[@]}" --topic orders --key id "$@"; }
   change() { expect 0 load --append --source changes; }

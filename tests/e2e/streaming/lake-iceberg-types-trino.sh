@@ -12,7 +12,7 @@ trino_start "$WORK/trino"
 export BAREPLANE_COLUMNS='{"columns":{"id":"string","at":"timestamp","lines":"json","stock":"json","who":"json"},"logical_types":{"id":"uuid",
   "at":"local-timestamp","lines":{"list":{"struct":{"n":"int"}}},"stock":{"map":["int",{"list":"bool"}]},"who":{"struct":{"name":"string"}}}}'
 low=00000000-0000-0000-8000-000000000001 middle=7fffffff-0000-0000-0000-000000000002 high=ffffffff-0000-0000-0000-000000000003
-sink() { expect 0 lake-sink --url file:lake --table-format iceberg --topic orders --key id --append; }
+sink() { expect 0 lake-sink --lake file:lake --table-format iceberg --topic orders --key id --append; }
 sink <<END
 {"id":"$low","at":"2026-03-29T02:30:00","lines":[{"n":1},null,{}],"stock":{"7":[true,null],"8":null},"who":{"name":"Ann"}}
 {"id":"$middle","lines":[],"stock":{},"who":{"name":"old"}}

@@ -9,7 +9,7 @@ need_duckdb || skip "DuckDB is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
-sink() { lake-sink --url "file:$1" "${@:2}"; }
+sink() { lake-sink --lake "file:$1" "${@:2}"; }
 # csv LAKE NAME LINES [OPTION…]: the lines are separated by spaces.
 csv() { tr ' ' '\n' <<<"$3" >"$2.csv" && sink "$1" --source "$2" --in "$2.csv" "${@:4}"; }
 # assert_duckdb LAKE COLUMNS EXPECTED

@@ -14,7 +14,7 @@ trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
 seaweedfs_up "$WORK"
 
 assert_intact() {
-  expect 0 lake-sink -v --check --url "$1"
+  expect 0 lake-sink -v --check --lake "$1"
   [ ! -s "$OUT" ] || fail "$(cat "$OUT")"
   assert_stderr "$2"
 }
@@ -30,16 +30,16 @@ for folder in sys.argv[2:]:
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 6000
 good=$(wc -l <rows.good)
 for url in file:every s3://lake/every; do
-  expect 0 lake-sink --url $url --partition 'dt=hour(ts)' --row-schema rows.schema --roll-bytes 64KiB --reject reject --in rows
+  expect 0 lake-sink --lake $url --partition 'dt=hour(ts)' --row-schema rows.schema --roll-bytes 64KiB --reject reject --in rows
   written=$(wc -l <"$OUT")
-  expect 0 lake-sink --url $url --compact
+  expect 0 lake-sink --lake $url --compact
   assert_records "length == 1 and .[0].replaced_files == $written and .[0].written_files == 2"
   assert_intact $url " 2 files, $good rows"
-  expect 0 lake-sink --url $url --compact --expire
+  expect 0 lake-sink --lake $url --compact --expire
   assert_records '[.[0][] | numbers] | add == 0'
-  expect 0 lake-sink --url $url --expire --retain 1d --at "$(date -ud '25 hours' +%FT%TZ)"
+  expect 0 lake-sink --lake $url --expire --retain 1d --at "$(date -ud '25 hours' +%FT%TZ)"
   assert_records ".[0].purged_files >= $written and .[0].expired_rows == 0"
-  expect 0 lake-sink --url $url --partition 'dt=hour(ts)' --row-schema rows.schema --reject reject --in rows
+  expect 0 lake-sink --lake $url --partition 'dt=hour(ts)' --row-schema rows.schema --reject reject --in rows
   assert_intact $url " 2 files, $good rows"
 done
 mkdir got
@@ -53,34 +53,34 @@ proved "compaction leaves one file in each folder, with every value of every typ
 add() {
   local id
   for id in "${@:2}"; do echo "{\"id\":$id,\"ts\":\"2026-01-0$((id % 2 + 1))T12:00:00Z\"}"; done |
-    lake-sink --url "$1" --partition 'dt=day(ts)' --append >/dev/null
+    lake-sink --lake "$1" --partition 'dt=day(ts)' --append >/dev/null
 }
 for url in file:days s3://lake/days; do
   add $url 1 2
   add $url 3 4
-  expect 0 lake-sink --url $url --expire --retain 1d --at 2999-01-01T00:00:00Z
+  expect 0 lake-sink --lake $url --expire --retain 1d --at 2999-01-01T00:00:00Z
   [ "$(query $url)" = '4 4 10' ] || fail "--retain has removed rows: $(query $url)"
-  expect 0 lake-sink --url $url --expire --expire-rows 1d --at 2026-01-02T23:59:59Z
+  expect 0 lake-sink --lake $url --expire --expire-rows 1d --at 2026-01-02T23:59:59Z
   assert_records '.[0].expired_files == 0'
-  expect 0 lake-sink --url $url --expire --expire-rows 1d --at 2026-01-03T00:00:00Z
+  expect 0 lake-sink --lake $url --expire --expire-rows 1d --at 2026-01-03T00:00:00Z
   assert_records '.[0].expired_files == 2 and .[0].expired_rows == 2'
   [ "$(query $url)" = '2 2 4' ] || fail "after expiry: $(query $url)"
-  expect 0 lake-sink --url $url --expire --expire-rows 1d --at 2026-01-04T00:00:00Z
+  expect 0 lake-sink --lake $url --expire --expire-rows 1d --at 2026-01-04T00:00:00Z
   [ "$(query $url)" = '0 0 0' ] || fail "after the expiry of all rows: $(query $url)"
   assert_intact $url " 0 files"
 done
 expect 0 pyiceberg describe days/rows
 assert_records '.[0].marked == [3, 4]'
-echo '{"id":1,"born":"1970-01-01T00:00:00Z"}' | expect 0 lake-sink --url file:flat
-expect 0 lake-sink --url file:flat --expire --expire-rows 1d
+echo '{"id":1,"born":"1970-01-01T00:00:00Z"}' | expect 0 lake-sink --lake file:flat
+expect 0 lake-sink --lake file:flat --expire --expire-rows 1d
 assert_records '.[0].expired_rows == 0'
-expect 0 lake-sink --url file:flat --expire --expire-rows 1d --at "$(date -ud '25 hours' +%FT%TZ)"
+expect 0 lake-sink --lake file:flat --expire --expire-rows 1d --at "$(date -ud '25 hours' +%FT%TZ)"
 assert_records '.[0].expired_rows == 1'
 proved "rows expire with the end of their day, and without one by the time of their commit; --retain keeps them"
 
 # Two commits, a gap of more than a tenth of the age, and two more. One of them changes a column's type.
-commit() { echo "{\"id\":$1,\"fee\":$2}" | expect 0 lake-sink --url file:aged --append; }
-age() { expect 0 lake-sink --url file:aged --compact --expire --expire-rows 30s --at "$(date -ud "@$1" +%FT%T.%3NZ)"; }
+commit() { echo "{\"id\":$1,\"fee\":$2}" | expect 0 lake-sink --lake file:aged --append; }
+age() { expect 0 lake-sink --lake file:aged --compact --expire --expire-rows 30s --at "$(date -ud "@$1" +%FT%T.%3NZ)"; }
 commit 1 1
 commit 2 1
 between=$(date +%s.%3N)
@@ -94,14 +94,14 @@ age "$((${between%.*} + 31))"
 proved "rows keep their age through compaction and a new type"
 
 echo '{"id":1,"ts":"2026-01-01T00:00:00Z"}' >row
-expect 0 lake-sink --url file:keyed --key id --in row
-expect 2 lake-sink --url file:keyed --expire --expire-rows 1d
+expect 0 lake-sink --lake file:keyed --key id --in row
+expect 2 lake-sink --lake file:keyed --expire --expire-rows 1d
 assert_stderr "its rows have no age"
-expect 0 lake-sink --url file:keyed-days --key id --partition 'dt=day(ts)' --in row
-expect 0 lake-sink --url file:keyed-days --expire --expire-rows 1d --at 2026-01-03T00:00:00Z
+expect 0 lake-sink --lake file:keyed-days --key id --partition 'dt=day(ts)' --in row
+expect 0 lake-sink --lake file:keyed-days --expire --expire-rows 1d --at 2026-01-03T00:00:00Z
 assert_records '.[0].expired_rows == 1'
-jq -c '{op: "c", after: ., source: {lsn: 1}}' row | expect 0 lake-sink --url file:followed --key id --partition 'dt=day(ts)'
-expect 2 lake-sink --url file:followed --expire --expire-rows 1d
+jq -c '{op: "c", after: ., source: {lsn: 1}}' row | expect 0 lake-sink --lake file:followed --key id --partition 'dt=day(ts)'
+expect 2 lake-sink --lake file:followed --expire --expire-rows 1d
 assert_stderr "follows the changes of its source"
 proved "rows with a key expire only by their partition, and those of a copy never"
 
@@ -114,13 +114,13 @@ for calls in link,linkat unlink,unlinkat; do
     add "file:$lake" 3 4
     status=0
     { strace -f -qq -o /dev/null -e "trace=$calls" -e "inject=$calls:signal=KILL:when=$step" \
-      lake-sink --url "file:$lake" "${maintain[@]}" >"$OUT" 2>"$ERR"; } 2>/dev/null || status=$?
+      lake-sink --lake "file:$lake" "${maintain[@]}" >"$OUT" 2>"$ERR"; } 2>/dev/null || status=$?
     [ "$status" != 0 ] || break
     [ "$status" = 137 ] || fail "$lake: status $status"
     [[ $(query "file:$lake") =~ ^(4\ 4\ 10|2\ 2\ 4)$ ]] || fail "$lake: lake-query finds $(query "file:$lake")"
-    expect 0 lake-sink --check --url "file:$lake"
+    expect 0 lake-sink --check --lake "file:$lake"
     add "file:$lake" 5
-    expect 0 lake-sink --url "file:$lake" "${maintain[@]}"
+    expect 0 lake-sink --lake "file:$lake" "${maintain[@]}"
     assert_intact "file:$lake" " 1 files, 3 rows"
     remove_dead_files "file:$lake"
   done
@@ -135,7 +135,7 @@ compact_until_done() {
   mkdir -p "spool-$2"
   until [ -e finished ]; do
     status=0
-    timeout -s KILL "0.$((RANDOM % 9 + 1))" lake-sink --url "$1" --compact --spool "spool-$2" >>compactions 2>>errors || status=$?
+    timeout -s KILL "0.$((RANDOM % 9 + 1))" lake-sink --lake "$1" --compact --spool "spool-$2" >>compactions 2>>errors || status=$?
     case $status in 0 | 3 | 137) ;; *) return 1 ;; esac
   done
 }
@@ -150,11 +150,11 @@ for url in file:busy s3://lake/busy; do
     add $url $id
     found=$(query $url)
     [ "$found" = "$id $id $((id * (id + 1) / 2))" ] || fail "$url: $found after $id rows"
-    expect 0 lake-sink --check --url $url
+    expect 0 lake-sink --check --lake $url
   done
   touch finished
   { wait $first && wait $second; } || fail "a compaction failed: $(tail -3 errors)"
-  expect 0 lake-sink --url $url --compact
+  expect 0 lake-sink --lake $url --compact
   assert_intact $url " 2 files, 12 rows"
   remove_dead_files $url
 done

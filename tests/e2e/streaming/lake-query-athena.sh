@@ -67,7 +67,7 @@ expect 3 query --tries 1 --sql "SELECT 'busy'"
 proved "truncated responses and throttling are retried, up to --tries"
 
 printf '{"ts":"2026-01-01T00:00:00Z","Country":"SE","amount":1.5,"ok":true,"n":1}\n' |
-  lake-sink --url file:lake --topic my_topic.P --partition 'topic,dt=day(ts)' >files
+  lake-sink --lake file:lake --topic my_topic.P --partition 'topic,dt=day(ts)' >files
 expect 0 lake-query dataset --lake file:lake --database lakedb --source arn:aws:quicksight:us-east-1:123456789012:datasource/athena
 "$MOTO" - "$OUT" "$S3" <<'END' || fail "QuickSight's model does not take $(cat "$OUT")"
 import boto3, json, sys

@@ -17,8 +17,8 @@ seaweedfs_up "$WORK"
 python3 -c 'for n in range(1000): print("{\"user\":\"user%d\",\"Region\":\"%s\"}" % (n, "NSEW"[n % 4]))' >users
 
 sink() {
-  lake-sink --url "$1" --topic rows --partition 'topic,dt=hour(ts)' --row-schema rows.schema --roll-bytes 256KiB --spool "$WORK" --reject reject --in rows &&
-    lake-sink --url "$1" --topic users --partition topic --spool "$WORK" --in users
+  lake-sink --lake "$1" --topic rows --partition 'topic,dt=hour(ts)' --row-schema rows.schema --roll-bytes 256KiB --spool "$WORK" --reject reject --in rows &&
+    lake-sink --lake "$1" --topic users --partition topic --spool "$WORK" --in users
 }
 expect 0 sink file:lake
 expect 0 sink s3://lake/place

@@ -19,7 +19,7 @@ assert_ids() {
   found=$("$DUCKDB" -c 'import duckdb, sys
 print(*duckdb.sql("SELECT count(*), count(DISTINCT id), max(id) FROM read_parquet($1)", params=[sys.argv[1] + "/rows/data/*.parquet"]).fetchall()[0])' "$2")
   [ "$found" = "$3 $3 $3" ] || fail "count, distinct and maximum in $1 are $found, not $3"
-  expect 0 lake-sink -v --check --url "$1"
+  expect 0 lake-sink -v --check --lake "$1"
   assert_stderr " $3 rows"
 }
 # append HOST URL FIRST LAST [OPTION…]: repeats the run while it ends with 3.
@@ -27,7 +27,7 @@ append() {
   local status
   mkdir -p "$1"
   for _ in {1..200}; do
-    rows "$3" "$4" | lake-sink --url "$2" --spool "$1" --append "${@:5}" >/dev/null 2>"$1/messages" && return
+    rows "$3" "$4" | lake-sink --lake "$2" --spool "$1" --append "${@:5}" >/dev/null 2>"$1/messages" && return
     status=$?
     [ $status = 3 ] || fail "status $status: $(cat "$1/messages")"
     sleep 0.1
@@ -47,10 +47,10 @@ race() {
 }
 
 mkfifo slow
-lake-sink --url file:overlap --append --in slow >/dev/null &
+lake-sink --lake file:overlap --append --in slow >/dev/null &
 slow=$!
 exec 3>slow
-rows 4 6 | expect 0 lake-sink --url file:overlap --append
+rows 4 6 | expect 0 lake-sink --lake file:overlap --append
 rows 1 3 >&3
 exec 3>&-
 wait $slow || fail "the run that started first and ended last has failed"
@@ -65,9 +65,9 @@ proved "overlapping appends store each row once"
 
 # fill URL TOPIC [OPTION…]: leaves a compacted file and a small one.
 fill() {
-  for _ in 1 2; do rows 1 2 | expect 0 lake-sink --url "file:$1" --topic "$2" --append "${@:3}"; done
-  expect 0 lake-sink --url "file:$1" --topic "$2" --compact
-  rows 1 2 | expect 0 lake-sink --url "file:$1" --topic "$2" --append "${@:3}"
+  for _ in 1 2; do rows 1 2 | expect 0 lake-sink --lake "file:$1" --topic "$2" --append "${@:3}"; done
+  expect 0 lake-sink --lake "file:$1" --topic "$2" --compact
+  rows 1 2 | expect 0 lake-sink --lake "file:$1" --topic "$2" --append "${@:3}"
 }
 fill lake/inner orders
 fill lake/orders/inner orders
@@ -77,10 +77,10 @@ mkdir -p lake/orders/data/region=eu
 cp lake/inner/orders/data/*.parquet lake/orders/data/region=eu/
 touch lake/orders/data/mine.parquet
 find lake lake-2 -type f -exec sha256sum {} + >before
-rows 7 9 | expect 0 lake-sink --url file:lake --topic orders --partition region --source own
-rows 7 9 | expect 0 lake-sink --url file:lake --topic orders --partition region --source own --append
-expect 0 lake-sink --url file:lake --topic orders --compact
-expect 0 lake-sink --url file:lake --topic orders --expire --retain 1d --expire-rows 1d --at 2999-01-01T00:00:00Z
+rows 7 9 | expect 0 lake-sink --lake file:lake --topic orders --partition region --source own
+rows 7 9 | expect 0 lake-sink --lake file:lake --topic orders --partition region --source own --append
+expect 0 lake-sink --lake file:lake --topic orders --compact
+expect 0 lake-sink --lake file:lake --topic orders --expire --retain 1d --expire-rows 1d --at 2999-01-01T00:00:00Z
 assert_records '.[0].expired_rows == 6'
 sha256sum --quiet --check before || fail "maintenance has removed files that are not its table's"
 proved "compaction and expiry leave nested lakes, other topics and users' files alone"

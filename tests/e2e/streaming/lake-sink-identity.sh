@@ -13,33 +13,33 @@ cd "$WORK"
 
 rows() { printf '{"id":%s}\n' "$@"; }
 assert_rows() {
-  expect 0 lake-sink -v --check --url "file:$1"
+  expect 0 lake-sink -v --check --lake "file:$1"
   assert_stderr " $2 rows"
 }
 
-rows 1 2 | expect 0 lake-sink --url file:export
-rows 3 | expect 0 lake-sink --url file:export --append
+rows 1 2 | expect 0 lake-sink --lake file:export
+rows 3 | expect 0 lake-sink --lake file:export --append
 for edit in 1s/1/9/ 2s/2/9/ '1{h;d};2G' '2s/.*//' '3s/.*//'; do
-  rows 1 2 3 4 | sed "$edit" | expect 2 lake-sink --url file:export
+  rows 1 2 3 4 | sed "$edit" | expect 2 lake-sink --lake file:export
   assert_stderr "not the input"
 done
 assert_rows export 3
-rows 1 2 3 4 | expect 0 lake-sink --url file:export
+rows 1 2 3 4 | expect 0 lake-sink --lake file:export
 assert_rows export 4
 proved "a file is refused whichever row was changed, moved or emptied, and accepted if it only grew"
 
 message() { printf '{"record":"message","topic":"t","partition":0,"offset":%s,"value":{"id":1}}\n' "$@"; }
-message 10 11 | expect 0 lake-sink --url file:late --messages
-message 9 | expect 2 lake-sink --url file:late --messages
-message 9 10 12 | expect 0 lake-sink --url file:late --messages --reject late.rejects
+message 10 11 | expect 0 lake-sink --lake file:late --messages
+message 9 | expect 2 lake-sink --lake file:late --messages
+message 9 10 12 | expect 0 lake-sink --lake file:late --messages --reject late.rejects
 assert_stderr '3 in = 1 written + 1 held already + 1 rejected'
 proved "a message from before the table's first one is a bad row"
 
 kafka_shared "$WORK" || fail "Kafka does not come up"
 produce() { rows "$@" | kcat -b "$KAFKA" -P -t orders -p 0; }
-direct() { lake-sink --in topic:orders --until end --brokers "$KAFKA" --url "file:$1"; }
+direct() { lake-sink --in topic:orders --until end --brokers "$KAFKA" --lake "file:$1"; }
 relay() { kafka-relay --from topic:orders --until end --brokers "$KAFKA" >messages; }
-piped() { lake-sink --messages --in "${2:-messages}" --url "file:$1"; }
+piped() { lake-sink --messages --in "${2:-messages}" --lake "file:$1"; }
 kafka_topic orders 1
 produce 1 2
 relay

@@ -21,7 +21,7 @@ verify_lake() { "$DUCKDB" "$ROOT/tests/oracles/lake.py" judge rows "$1" "$2"; }
 sink() {
   local name=$1 url=$2
   shift 2
-  ${EXEC:-} lake-sink --url "$url" --topic rows --partition 'topic,dt=day(ts)' --row-schema rows.schema --roll-bytes 64KiB \
+  ${EXEC:-} lake-sink --lake "$url" --topic rows --partition 'topic,dt=day(ts)' --row-schema rows.schema --roll-bytes 64KiB \
     --spool "${SPOOL:-$WORK}" --reject "$name.reject" --in rows "$@"
 }
 
@@ -64,7 +64,7 @@ check_kills() {
       wait "$pid" 2>/dev/null || true
     done
     expect 0 sink "$name" "$url/$name"
-    expect 0 lake-sink -v --check --url "$url/$name"
+    expect 0 lake-sink -v --check --lake "$url/$name"
     [ ! -s "$OUT" ] || fail "round $round: $(cat "$OUT")"
     assert_stderr "$good rows"
     # The check above rules out gaps, overlaps and a wrong count. Reading all rows is slower, so only some rounds do it.
@@ -85,13 +85,13 @@ for step in 1 2 3 4 5 6 7 8 9 10 11 12; do
   status=0
   { strace -f -qq -o /dev/null -e "trace=link,linkat,rename,renameat2" \
     -e "inject=link,linkat,rename,renameat2:signal=KILL:when=$step" \
-    lake-sink --url file:stepped --topic rows --partition 'topic,dt=day(ts)' --row-schema rows.schema --roll-bytes 64KiB \
+    lake-sink --lake file:stepped --topic rows --partition 'topic,dt=day(ts)' --row-schema rows.schema --roll-bytes 64KiB \
     --reject stepped.reject --in rows >"$OUT" 2>"$ERR"; } 2>/dev/null || status=$?
   [ "$status" = 137 ] || fail "step $step: status $status, not killed"
   # Files that no snapshot lists must not fail the check.
-  ! compgen -G 'stepped/rows/metadata/v*.metadata.json' >/dev/null || expect 0 lake-sink --check --url file:stepped
+  ! compgen -G 'stepped/rows/metadata/v*.metadata.json' >/dev/null || expect 0 lake-sink --check --lake file:stepped
   expect 0 sink stepped file:stepped
-  expect 0 lake-sink --check --url file:stepped
+  expect 0 lake-sink --check --lake file:stepped
   [ ! -s "$OUT" ] || fail "step $step: $(cat "$OUT")"
   remove_dead_files file:stepped
   expect 0 verify_lake stepped stepped.reject
@@ -130,7 +130,7 @@ case "$first $status" in
   "0 0" | "0 1" | "1 0") ;;
   *) fail "two at once ended with $first and $status: $(cat two.out "$ERR")" ;;
 esac
-expect 0 lake-sink --check --url s3://lake/two
+expect 0 lake-sink --check --lake s3://lake/two
 cat two.reject twice.reject >both.reject
 expect 0 verify_lake "$(local_copy two s3://lake)" both.reject
 proved "two at once, ended with $first and $status: each row is there once"

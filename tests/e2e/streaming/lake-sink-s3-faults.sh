@@ -21,15 +21,15 @@ download_bucket() { remove_dead_files "$1" && rm -rf got && mkdir got && s3_get 
 
 seaweedfs_up "$WORK"
 s3_faults "$WORK" mixed
-expect 0 sink --url s3://lake/mixed --endpoint "$S3_FAULTS" --roll-bytes 64KiB --reject mixed.reject --attempt 1s
+expect 0 sink --lake s3://lake/mixed --endpoint "$S3_FAULTS" --roll-bytes 64KiB --reject mixed.reject --request-timeout 1s
 download_bucket s3://lake/mixed
 expect 0 verify_lake got/mixed mixed.reject
-expect 0 lake-sink --check --url s3://lake/mixed
+expect 0 lake-sink --check --lake s3://lake/mixed
 [ ! -s "$OUT" ] || fail "$(cat "$OUT")"
-expect 0 lake-sink --url s3://lake/large --endpoint "$S3_FAULTS" --in large --spool "$WORK" --attempt 2s
+expect 0 lake-sink --lake s3://lake/large --endpoint "$S3_FAULTS" --in large --spool "$WORK" --request-timeout 2s
 grep -c '^[0-9]* [a-z]*$' faults.log >count
 grep -q uploadId faults.log || fail "the large file was not put in parts"
-expect 0 lake-sink -v --check --url s3://lake/large
+expect 0 lake-sink -v --check --lake s3://lake/large
 assert_stderr "300000 rows"
 proved "$(cat count) requests stalled, were cut off, refused or left unanswered: each row is stored once"
 
@@ -37,7 +37,7 @@ proved "$(cat count) requests stalled, were cut off, refused or left unanswered:
 assert_fault() {
   s3_down_faults
   s3_faults "$WORK" "$1"
-  expect "$2" sink --url s3://lake/refused --endpoint "$S3_FAULTS" --reject refused.reject --attempt 300ms --tries 3
+  expect "$2" sink --lake s3://lake/refused --endpoint "$S3_FAULTS" --reject refused.reject --request-timeout 300ms --tries 3
   assert_stderr "$3"
   ! grep -q secret-of-the-tests "$ERR" || fail "the secret is in the message"
 }
@@ -51,14 +51,14 @@ assert_fault hanging 3 "no answer in time"
 assert_fault broken 3 "lake/refused/: connection"
 assert_fault forbidden 2 "answered 403: AccessDenied"
 assert_fault unauthorized 2 "answered 401: InvalidAccessKeyId"
-expect 3 sink --url s3://lake/refused --endpoint http://127.0.0.1:1 --reject refused.reject --tries 2
+expect 3 sink --lake s3://lake/refused --endpoint http://127.0.0.1:1 --reject refused.reject --tries 2
 assert_stderr "connection refused"
-expect 2 sink --url s3://nobodys/refused --reject refused.reject
+expect 2 sink --lake s3://nobodys/refused --reject refused.reject
 assert_stderr "NoSuchBucket"
-expect 2 env -u AWS_ACCESS_KEY_ID HOME=/nonexistent lake-sink --url s3://lake/refused --in rows
+expect 2 env -u AWS_ACCESS_KEY_ID HOME=/nonexistent lake-sink --lake s3://lake/refused --in rows
 assert_stderr "looking for credentials"
 rm -f refused.reject
-expect 0 sink --url s3://lake/refused --reject refused.reject
+expect 0 sink --lake s3://lake/refused --reject refused.reject
 download_bucket s3://lake/refused
 expect 0 verify_lake got/refused refused.reject
 proved "a busy or unreachable server gives status 3, a refusal gives 2, and neither leaves partial data"
@@ -66,18 +66,18 @@ proved "a busy or unreachable server gives status 3, a refusal gives 2, and neit
 # Credentials from a file in the AWS CLI's format.
 printf '[default]\naws_access_key_id = key\naws_secret_access_key = secret-of-the-tests\n' >credentials
 expect 0 env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY AWS_SHARED_CREDENTIALS_FILE=credentials \
-  lake-sink --check --url s3://lake/refused
-expect 0 env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY lake-sink --credentials-file credentials --check --url s3://lake/refused
+  lake-sink --check --lake s3://lake/refused
+expect 0 env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY lake-sink --credentials-file credentials --check --lake s3://lake/refused
 proved "credentials come from the environment or a file"
 
 mkdir small
 if mount -t tmpfs -o size=600k none small 2>/dev/null; then
-  expect 3 sink --url file:small/lake --roll-bytes 64KiB --reject small.reject
+  expect 3 sink --lake file:small/lake --roll-bytes 64KiB --reject small.reject
   assert_stderr "No space left on device"
-  expect 0 lake-sink --check --url file:small/lake
+  expect 0 lake-sink --check --lake file:small/lake
   mount -o remount,size=20m none small
-  expect 0 sink --url file:small/lake --roll-bytes 64KiB --reject small.reject
-  expect 0 lake-sink --check --url file:small/lake
+  expect 0 sink --lake file:small/lake --roll-bytes 64KiB --reject small.reject
+  expect 0 lake-sink --check --lake file:small/lake
   [ ! -s "$OUT" ] || fail "$(cat "$OUT")"
   remove_dead_files file:small/lake
   expect 0 verify_lake small/lake small.reject

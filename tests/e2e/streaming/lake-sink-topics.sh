@@ -24,7 +24,7 @@ kcat -b "$KAFKA" -P -t R -l rows -X batch.num.messages=500
 sink() {
   local name=$1
   shift
-  ${EXEC:-} lake-sink --in topic:R --brokers "$KAFKA" --url "file:$name" --partition 'topic,dt=day(ts)' --row-schema rows.schema \
+  ${EXEC:-} lake-sink --in topic:R --brokers "$KAFKA" --lake "file:$name" --partition 'topic,dt=day(ts)' --row-schema rows.schema \
     --roll-bytes 16KiB --reject "$name.reject" "$@"
 }
 
@@ -53,7 +53,7 @@ for ((round = 1; round <= ROUNDS || halfway < ROUNDS / 2; round++)); do
     wait "$pid" 2>/dev/null || true
   done
   expect 0 sink killed --until end
-  expect 0 lake-sink -v --check --url file:killed
+  expect 0 lake-sink -v --check --lake file:killed
   [ ! -s "$OUT" ] || fail "round $round: $(cat "$OUT")"
   assert_stderr "$good rows"
   if [ $((round % 4)) = 1 ]; then
@@ -66,7 +66,7 @@ proved "killed $((2 * round - 2)) times, $halfway of them halfway: each message 
 
 # Piping the messages from kafka-relay gives the same rows and offsets.
 kafka-relay --from topic:R --until end --brokers "$KAFKA" >messages 2>"$ERR"
-expect 0 lake-sink --messages --in messages --url file:piped --partition 'topic,dt=day(ts)' --row-schema rows.schema \
+expect 0 lake-sink --messages --in messages --lake file:piped --partition 'topic,dt=day(ts)' --row-schema rows.schema \
   --roll-bytes 16KiB --reject piped.reject
 expect 0 verify_lake piped piped.reject
 expect 0 sink piped --until end -v
@@ -77,14 +77,14 @@ EXEC="exec" sink live --roll-age 200ms >live.out 2>"$ERR" &
 pid=$!
 within 30 test -s live.out
 kcat -b "$KAFKA" -P -t R -l rows
-within 30 eval '[ "$(lake-sink -v --check --url file:live 2>&1 | sed -n "s/.* files, \([0-9]*\) rows.*/\1/p")" = $((2 * good)) ]'
+within 30 eval '[ "$(lake-sink -v --check --lake file:live 2>&1 | sed -n "s/.* files, \([0-9]*\) rows.*/\1/p")" = $((2 * good)) ]'
 kill "$pid"
 status=0
 wait "$pid" || status=$?
 [ "$status" = 0 ] || fail "status $status, not 0, after a signal to a run without end"
-expect 0 lake-sink --check --url file:live
+expect 0 lake-sink --check --lake file:live
 proved "without --until, lake-sink keeps consuming until a signal"
-expect 3 lake-sink --in topic:R --until end --brokers 127.0.0.1:1 --url file:nobody --timeout 2s
-expect 2 lake-sink --in topic:Z --until end --brokers "$KAFKA" --url file:nobody
+expect 3 lake-sink --in topic:R --until end --brokers 127.0.0.1:1 --lake file:nobody --timeout 2s
+expect 2 lake-sink --in topic:Z --until end --brokers "$KAFKA" --lake file:nobody
 assert_stderr no_such_topic
 proved "an unreachable broker gives status 3, and a missing topic gives 2"

@@ -113,7 +113,7 @@ proved "a kill at each step of the commit leaves the old rows, and the next run 
 
 # This table starts without a key, from the messages of an earlier release.
 row 1 stale 1 stale | kcat -b "$KAFKA" -P -t edited -p 0
-expect 0 lake-sink --url file:lake --brokers "$KAFKA" --in topic:edited --until end
+expect 0 lake-sink --lake file:lake --brokers "$KAFKA" --in topic:edited --until end
 send edited 0 '1 5' "$(row 1 once)"
 expect 0 load
 assert_rows edited 1 once
@@ -208,7 +208,7 @@ done
 proved "the members of a group store whole snapshots, also after one has left"
 
 kafka-relay --brokers "$KAFKA" --from topic:grown --until end >messages
-expect 0 lake-sink -v --url file:piped --messages --in messages --reject piped.rejects
+expect 0 lake-sink -v --lake file:piped --messages --in messages --reject piped.rejects
 # Two rows of the first partition have not expired, and the second has four.
 assert_stderr '^lake-sink: 6 in = 5 written + 0 held already + 1 rejected'
 proved "bare marks are no rows of --messages"

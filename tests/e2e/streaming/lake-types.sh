@@ -10,9 +10,9 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
 # load LAKE ROW…
-load() { printf '%s\n' "${@:2}" | lake-sink --url "file:$1" --append; }
+load() { printf '%s\n' "${@:2}" | lake-sink --lake "file:$1" --append; }
 # load_batch LAKE NUMBER ROW…: loads the rows in one commit, as `db-extract --into` does.
-load_batch() { printf '%s\n' "${@:3}" | BAREPLANE_BATCH=shop-$2 lake-sink --url "file:$1"; }
+load_batch() { printf '%s\n' "${@:3}" | BAREPLANE_BATCH=shop-$2 lake-sink --lake "file:$1"; }
 # assert_duckdb LAKE COLUMNS EXPECTED
 assert_duckdb() {
   local found
@@ -20,7 +20,7 @@ assert_duckdb() {
   found=$("$DUCKDB" -c 'import duckdb, sys
 print(*duckdb.sql(f"SELECT {sys.argv[2]} FROM read_parquet($files, union_by_name = true)", params={"files": sys.argv[1] + "/**/*.parquet"}).fetchall()[0])' "$1" "$2")
   [ "$found" = "$3" ] || fail "DuckDB finds $found in $1, not $3"
-  expect 0 lake-sink --check --url "file:$1"
+  expect 0 lake-sink --check --lake "file:$1"
   [ ! -s "$OUT" ] || fail "$(cat "$OUT")"
 }
 
@@ -32,13 +32,13 @@ assert_duckdb declared 'typeof(coupon), typeof(refund), typeof(ratio)' 'VARCHAR 
 expect 0 declared load declared '{"id":2,"coupon":"2026-01-01","refund":9.5,"ratio":1e300,"card":"****"}' \
   '{"id":3,"coupon":"SAVE10","refund":120.25,"ratio":"NaN"}'
 assert_duckdb declared 'max(coupon), max(refund), count_if(isnan(ratio)), max(card)' 'SAVE10 120.25 1 ****'
-echo '{"at":"2026-01-31T12:00:00Z"}' | expect 0 declared lake-sink --url file:days --partition 'dt=day(at)'
+echo '{"at":"2026-01-31T12:00:00Z"}' | expect 0 declared lake-sink --lake file:days --partition 'dt=day(at)'
 assert_records '.[0].file | startswith("rows/data/dt=2026-01-31/")'
 proved "declared types apply from the first batch on, except to a masked column and to times in a text column"
 
 "$DUCKDB" -c 'import duckdb
 duckdb.sql("SELECT 1::double AS ratio, NULL::decimal(8,2) AS refund, 3::decimal(5,3) AS rate").write_parquet("export.parquet")'
-expect 0 lake-sink --url file:exported --in export.parquet
+expect 0 lake-sink --lake file:exported --in export.parquet
 assert_duckdb exported 'typeof(ratio), typeof(refund), typeof(rate)' 'DOUBLE DECIMAL(8,2) DECIMAL(5,3)'
 proved "the columns of a Parquet file keep their types"
 
@@ -73,10 +73,10 @@ assert_duckdb uncommitted 'count(*), typeof(max(n))' '1 BIGINT'
 proved "a column does not become a double if that would change one of its numbers"
 
 # The source declares the decimal only in the first run.
-echo '{"id":1,"amount":12.5}' | BAREPLANE_COLUMNS='{"columns":{"id":"int","amount":"decimal"}}' expect 0 lake-sink --url file:amounts
+echo '{"id":1,"amount":12.5}' | BAREPLANE_COLUMNS='{"columns":{"id":"int","amount":"decimal"}}' expect 0 lake-sink --lake file:amounts
 huge='{"id":2,"amount":1e77}'
 expect 2 load amounts "$huge"
-printf '%s\n' "$huge" '{"id":3,"amount":0.1}' | expect 0 lake-sink --url file:amounts --append --reject rejects
+printf '%s\n' "$huge" '{"id":3,"amount":0.1}' | expect 0 lake-sink --lake file:amounts --append --reject rejects
 [ "$(jq .row.id rejects)" = 2 ] || fail "other rows are rejected: $(cat rejects)"
 assert_duckdb amounts 'typeof(max(amount)), sum(amount)' 'DECIMAL(38,9) 12.600000000'
 proved "a declared decimal never becomes a double"
@@ -86,7 +86,7 @@ for options in '--key id' ''; do
   rm -rf nulls
   # shellcheck disable=SC2086 # an option with its value
   { change c 1 '[]' && change c 2 '["doc"]'; } |
-    BAREPLANE_COLUMNS='{"columns":{"id":"int","doc":"json"}}' expect 0 lake-sink --url file:nulls $options
+    BAREPLANE_COLUMNS='{"columns":{"id":"int","doc":"json"}}' expect 0 lake-sink --lake file:nulls $options
   assert_duckdb nulls 'list(doc ORDER BY id)' "[None, 'null']"
 done
 proved "JSON's null stays apart from SQL's, with a key and without"

@@ -13,7 +13,7 @@ postgres_up "$WORK/pg"
 PG=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 (umask 077 && echo app-secret >pw)
 
-sink() { lake-sink --topic fees --url file:lake "$@"; }
+sink() { lake-sink --topic fees --lake file:lake "$@"; }
 echo '{"id":1,"fee":7}' >one
 printf '%s\n' '{"id":2,"fee":2.5}' '{"id":3,"fee":0.125,"shop":"north"}' >two
 printf '%s\n' '{"id":4,"fee":12345678901234567.5,"shop":null,"paid":true}' >three
@@ -22,7 +22,7 @@ echo '{"id":5,"fee":1}' | expect 0 sink --source other
 echo '{"id":6,"fee":"much"}' >bad
 expect 2 sink --append --in bad
 assert_stderr 'fee: the column has'
-expect 0 lake-sink --check --url file:lake
+expect 0 lake-sink --check --lake file:lake
 
 sums="SELECT count(*) AS n, CAST(sum(fee) AS text) AS fees, count(shop) AS shops, count(paid) AS paid FROM"
 lake-query --lake file:lake --sql "$sums fees" >result

@@ -46,7 +46,7 @@ END
 }
 
 table t id
-put_rows() { put --table t --pk id --newer-by v "$@"; }
+put_rows() { put --table t --pk id --version-field v "$@"; }
 printf '{"id":"a","v":%s,"n":12.50,"l":[1,{"é":null}]}\n' 1 3 2 3 >rows
 expect 0 put_rows --in rows
 assert_stderr "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
@@ -61,7 +61,7 @@ assert_stderr "1 older"
 proved "only newer rows are written, a repeat changes nothing, and a tombstone blocks older rows"
 
 table minutes country start
-put_nested() { put --table minutes --pk country --sk window.start --newer-by rev "$@"; }
+put_nested() { put --table minutes --pk country --sk window.start --version-field rev "$@"; }
 echo '{"country":"x'\''\"#k; DROP","window":{"start":1500},"rev":"2026-01-01T00:00:00Z"}' | expect 0 put_nested
 items minutes | jq_check '.start == 1500 and .window.start == 1500' >/dev/null || fail "the table has $(items minutes)"
 python3 - >bad <<'END'
@@ -82,9 +82,9 @@ assert_stderr "7 in = 1 put + 0 deleted + 1 there already + 0 older + 5 rejected
 [ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 null size 3 id key 4 n number 5 _v name 7 null size" ] || fail "unexpected rejects: $(jq -c 'del(.row)' aside)"
 echo '{"country":"x","window":{"start":"soon"},"rev":1}' | expect 2 put_nested
 assert_stderr "window.start: the table's start is a number"
-expect 2 put --table minutes --pk country --newer-by rev --in rows
+expect 2 put --table minutes --pk country --version-field rev --in rows
 assert_stderr "the table has a sort key start"
-expect 2 put --table nowhere --pk id --newer-by v --in rows
+expect 2 put --table nowhere --pk id --version-field v --in rows
 assert_stderr "no_such_table"
 "$MOTO" -c 'import boto3, sys; boto3.resource("dynamodb", endpoint_url=sys.argv[1]).Table("t").put_item(Item={"id": "theirs"})' "$S3"
 echo '{"id":"theirs","v":1}' | expect 2 put_rows
@@ -94,7 +94,7 @@ proved "oversized rows and unsupported numbers and keys are rejected; items of o
 # assert_fault MODE STATUS TEXT
 assert_fault() {
   s3_faults "$WORK" "$1"
-  expect "$2" put_rows --in rows --endpoint "$S3_FAULTS" --attempt 300ms --tries 3
+  expect "$2" put_rows --in rows --endpoint "$S3_FAULTS" --request-timeout 300ms --tries 3
   assert_stderr "$3"
   ! grep -q secret-of-the-tests "$ERR" || fail "the secret is in the message"
   kill "$(cat faults.pid)"

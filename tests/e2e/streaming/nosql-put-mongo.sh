@@ -26,7 +26,7 @@ for document in pymongo.MongoClient(url).get_default_database()[name].find():
 END
 }
 
-put_rows() { put --table t --pk id --newer-by v "$@"; }
+put_rows() { put --table t --pk id --version-field v "$@"; }
 printf '{"id":"a","v":%s,"n":12.50,"l":[1,{"é":null}]}\n' 1 3 2 3 >rows
 expect 0 put_rows --in rows
 assert_stderr "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
@@ -45,7 +45,7 @@ assert_stderr "2 in = 1 put + 1 deleted"
 [ -z "$(documents numbers)" ] || fail "the row of the number 5 is still there: $(documents numbers)"
 proved "only newer rows are written, a repeat changes nothing, and a tombstone blocks older rows"
 
-put_nested() { put --table minutes --pk country --sk window.start --newer-by rev "$@"; }
+put_nested() { put --table minutes --pk country --sk window.start --version-field rev "$@"; }
 {
   echo '{"country":"x'\''\"$k; DROP","window":{"start":1500},"rev":"2026-01-01T00:00:00Z"}'
   echo '{"country":1,"window":{"start":"s"},"rev":1}'
@@ -54,7 +54,7 @@ put_nested() { put --table minutes --pk country --sk window.start --newer-by rev
 # 1 and 1.0 are the same key. If both rows are in one batch, the older one is not written.
 assert_stderr "3 in = [23] put + 0 deleted + 0 there already + [01] older"
 [ "$(ALL=1 documents minutes | jq -c ._id | paste -sd' ')" = '{"pk":"x'\''\"$k; DROP","sk":1500} {"pk":1,"sk":"s"}' ] || fail "the keys are $(ALL=1 documents minutes | jq -c ._id)"
-echo '{"_id":7,"v":1,"x":"own"}' | expect 0 put --table own --pk _id --newer-by v
+echo '{"_id":7,"v":1,"x":"own"}' | expect 0 put --table own --pk _id --version-field v
 [ "$(ALL=1 documents own)" = '{"_id":7,"_v":1,"v":1,"x":"own"}' ] || fail "the collection has $(ALL=1 documents own)"
 python3 - >bad <<'END'
 import json
@@ -92,16 +92,16 @@ print(*sorted(document.raw.hex() for document in shop[sys.argv[2]].find()), sep=
 }
 mapfile -t stored <"$samples/stored.hex"
 bytes earlier "${stored[@]}" >/dev/null
-expect 0 put --table fresh --pk id --newer-by v --in "$samples/rows.ndjson"
+expect 0 put --table fresh --pk id --version-field v --in "$samples/rows.ndjson"
 bytes fresh | cmp - "$samples/stored.hex" || fail "the stored form has changed"
-expect 0 put --table earlier --pk id --newer-by v --in "$samples/rows.ndjson"
+expect 0 put --table earlier --pk id --version-field v --in "$samples/rows.ndjson"
 assert_stderr "6 in = 0 put + 0 deleted + 6 there already"
-sed 's/"v":1/"v":2/' "$samples/rows.ndjson" | expect 0 put --table earlier --pk id --newer-by v
+sed 's/"v":1/"v":2/' "$samples/rows.ndjson" | expect 0 put --table earlier --pk id --version-field v
 assert_stderr "6 in = 6 put"
 [ "$(bytes earlier | wc -l)" = 6 ] || fail "an earlier document was not replaced"
 python3 -c 'for key in range(3): print("""{"id":%d,"v":1,"x":"%s"}""" % (key, "x" * (16_776_000 if key == 1 else 3_000_000)))' >large
-expect 0 put --table large --pk id --newer-by v --in large
-sed 's/"v":1/"v":2/' large | expect 0 put --table large --pk id --newer-by v
+expect 0 put --table large --pk id --version-field v --in large
+sed 's/"v":1/"v":2/' large | expect 0 put --table large --pk id --version-field v
 assert_stderr "3 in = 3 put"
 proved "documents keep the bytes of earlier releases and replace theirs, and may have almost 16 MB"
 

@@ -20,7 +20,7 @@ sql "CREATE TABLE orders(id bigserial PRIMARY KEY, amount numeric(12,2), note te
 transfer() {
   expect 0 db-extract --url "postgres://postgres@127.0.0.1:$(cat pg/port)/postgres" --table orders --mode incremental --cursor id \
     --state orders.state --into "kafka-relay --raw --key id --to topic:orders --eos --txn-id postgres-kafka-lake --brokers '$KAFKA'"
-  expect 0 lake-sink --brokers "$KAFKA" --in topic:orders --until end --url file:lake
+  expect 0 lake-sink --brokers "$KAFKA" --in topic:orders --until end --lake file:lake
 }
 compare() {
   sql "SELECT id, amount, note FROM orders ORDER BY id" >want
@@ -39,5 +39,5 @@ proved "4,000 rows of two runs are in the lake once each, value by value"
 
 transfer
 compare 4000
-expect 0 lake-sink --check --url file:lake
+expect 0 lake-sink --check --lake file:lake
 proved "a run without new rows adds nothing"

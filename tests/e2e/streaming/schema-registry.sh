@@ -126,24 +126,24 @@ assert_price_type() {
     fail "the price does not have its schema's type"
 }
 sink() { lake-sink --brokers "$KAFKA" --until end "$@"; }
-expect 2 sink --in topic:avro-in --url file:lake
+expect 2 sink --in topic:avro-in --lake file:lake
 assert_stderr --schema-registry
-expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:avro-in,mixed --url file:lake --reject lake.reject
+expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:avro-in,mixed --lake file:lake --reject lake.reject
 assert_records 'map([.topic, .rows]) | sort == [["avro-in", 2], ["mixed", 2]]'
 assert_price_type lake
-expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:changes-in --url file:tables --table-format iceberg --key id -v
+expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:changes-in --lake file:tables --table-format iceberg --key id -v
 assert_stderr "3 in = 2 written + 1 held already"
 assert_records 'length == 0'
 proved "lake-sink takes its types from the registry, and applies Debezium's insert, delete and tombstone"
 
 kafka-relay --brokers "$KAFKA" --until end --from topic:avro-in >framed.messages
-expect 2 lake-sink --messages --in framed.messages --url file:piped
+expect 2 lake-sink --messages --in framed.messages --lake file:piped
 assert_stderr --schema-registry
-expect 0 lake-sink --messages --in framed.messages --url file:piped --schema-registry "$SCHEMA_REGISTRY"
+expect 0 lake-sink --messages --in framed.messages --lake file:piped --schema-registry "$SCHEMA_REGISTRY"
 assert_records 'map(.rows) == [2]'
 assert_price_type piped
 kafka-relay --brokers "$KAFKA" --until end --from topic:changes-in |
-  expect 0 lake-sink --messages --url file:piped-tables --table-format iceberg --key id --schema-registry "$SCHEMA_REGISTRY" -v
+  expect 0 lake-sink --messages --lake file:piped-tables --table-format iceberg --key id --schema-registry "$SCHEMA_REGISTRY" -v
 assert_stderr "3 in = 2 written + 1 held already"
 assert_records 'length == 0'
 proved "lake-sink decodes the same messages when kafka-relay passes them on in Base64"

@@ -17,7 +17,7 @@ finding() {
 task() { jq -nc --arg at "$AT" '{record: "dag-state", $at, dag: "shop", run: "r1", task: "load", state: null, try_number: null, started_at: null, ended_at: null} + '"$1"; }
 # assert_page TEXT…: the page of the records on standard input has these texts.
 assert_page() {
-  tee -a all | expect 0 "$ROOT/scripts/stream-page"
+  tee -a all | expect 0 "$ROOT/tests/demo/stream-page"
   for text; do grep -qF "$text" "$OUT" || fail "the page lacks: $text"; done
 }
 

@@ -24,9 +24,11 @@ printf '%s\r\n' id,name,zip,amount,day,paid $'1,"Müller; ""Söhne""\nGmbH",0106
 tr , '\t' <plain.csv | iconv -f UTF-8 -t UTF-16 >unicode.txt
 gzip <german.csv >german.gz
 for file in plain.csv german.csv american.csv unicode.txt german.gz; do
-  expect 0 rows "$file"
+  encoding=()
+  [[ $file != german.* ]] || encoding=(--encoding windows-1252)
+  expect 0 rows "${encoding[@]}" "$file"
   assert_rows expected.ndjson "$file"
-  expect 0 rows < <(cat "$file")
+  expect 0 rows "${encoding[@]}" < <(cat "$file")
   assert_rows expected.ndjson "$file from a pipe"
 done
 assert_stderr "the header is line 3"
@@ -86,14 +88,14 @@ expect 0 rows <parquet/int96.pq
 assert_rows int96.ndjson INT96
 proved "Parquet and Avro files give the values that were written"
 
-expect 0 lake-sink --url file:sheet --topic t --in german.csv
+expect 0 lake-sink --lake file:sheet --topic t --in german.csv --encoding windows-1252
 found=$(sql "select zip, amount, typeof(day), paid from 'sheet/**/*.parquet' order by id")
 [ "$found" = "01067 1234.50 DATE True, 10115 -0.07 DATE False" ] || fail "the lake has $found"
-expect 0 lake-sink --url file:typed --topic t --in parquet/snappy.parquet
+expect 0 lake-sink --lake file:typed --topic t --in parquet/snappy.parquet
 values="id, paid, zip, note, price, wide, ratio, day, epoch_us(\"at\"::timestamptz)"
 found=$(sql "select count(*), any_value(typeof(price)), any_value(typeof(ratio)) from
   (select $values from 'typed/**/*.parquet' intersect all select $values from 'parquet/snappy.parquet')")
 [ "$found" = "2500 DECIMAL(9,2) DOUBLE" ] || fail "the lake and the Parquet file share $found"
-expect 0 stream-agg --time day --window tumbling:1000d --watermark 0s --agg total=sum:amount <german.csv
+expect 0 stream-agg --time day --window tumbling:1000d --watermark 0s --agg total=sum:amount --encoding windows-1252 <german.csv
 assert_records 'map(.total) == [1234.43]'
 proved "lake-sink keeps the types of a file, and stream-agg sums its amounts"

@@ -27,7 +27,7 @@ for n in range(int(sys.argv[1]), int(sys.argv[2])):
                       "d": None if n % 7 == 0 else "2026-02-28", "ok": n % 2 == 0, "note": {"n": n, "é": ["\"'\\", None]}}, ensure_ascii=False))
 END
 }
-write_lake() { lake-sink --url "$1" --topic P --row-schema row-schema --partition 'dt=day(ts),country' --spool "$WORK" --source "$2" --in "$3"; }
+write_lake() { lake-sink --lake "$1" --topic P --row-schema row-schema --partition 'dt=day(ts),country' --spool "$WORK" --source "$2" --in "$3"; }
 load() { warehouse-load apply --url "$URL" --password file:pw --mode merge --key id "$@"; }
 # Prints the source's newest row of each key.
 want() { cat "$@" | jq -Sc . | awk -F'"id":' '{id = $2; sub(/,.*/, "", id); last[id] = $0} END {for (id in last) print last[id]}' | sort; }
@@ -75,7 +75,7 @@ ROUNDS=10
 commits=0
 commit() {
   part $((commits * 1000)) $((commits * 1000 + 1500)) >"lines-$commits"
-  expect 0 lake-sink --url file:lines --topic P --row-schema row-schema --source "s$commits" --in "lines-$commits"
+  expect 0 lake-sink --lake file:lines --topic P --row-schema row-schema --source "s$commits" --in "lines-$commits"
   commits=$((commits + 1))
 }
 for ((n = 0; n < ROUNDS; n++)); do commit; done

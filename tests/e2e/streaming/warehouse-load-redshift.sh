@@ -35,7 +35,7 @@ END
 commits=0
 commit() {
   part "$1" "$2" >"lines-$commits"
-  expect 0 lake-sink --url s3://lake/agg --topic P --row-schema row-schema --partition 'dt=day(ts),country' --spool "$WORK" --source "s$commits" --in "lines-$commits"
+  expect 0 lake-sink --lake s3://lake/agg --topic P --row-schema row-schema --partition 'dt=day(ts),country' --spool "$WORK" --source "s$commits" --in "lines-$commits"
   commits=$((commits + 1))
 }
 got() {
@@ -49,7 +49,7 @@ commit 0 800
 expect 1 load plan --table orders --mode merge --key id
 assert_records 'length == 1 and (.[0] | .record == "load-plan" and .rows == 800 and (.sql | length) > 8)'
 cp "$OUT" plan
-expect 1 load plan --table orders --mode merge --key id --newer-by ts --role arn:aws:iam::123456789012:role/reads-the-lake
+expect 1 load plan --table orders --mode merge --key id --version-field ts --role arn:aws:iam::123456789012:role/reads-the-lake
 cat "$OUT" >>plan
 expect 1 load plan --table events
 cat "$OUT" >>plan
@@ -92,9 +92,9 @@ proved "new commits are merged or appended, every value arrives, and a repeat ch
 
 # One commit has two rows with the same key, in no defined order.
 commit 1700 2700
-expect 0 merge --newer-by note
+expect 0 merge --version-field note
 assert_records '.[0] | .rows == 1000 and .superseded == 100 and .inserted == 0 and .updated == 900'
-proved "of two rows with the same key, the newer one wins if --newer-by is given"
+proved "of two rows with the same key, the newer one wins if --version-field is given"
 
 # Faults of Redshift and its Data API.
 commit 2700 3500
@@ -132,9 +132,9 @@ expect 2 load apply --table other --fixed-columns
 assert_stderr "country: schema_changed: the table has no such column"
 assert_stderr "amount: schema_changed: the column holds text, the lake decimal"
 assert_stderr "must: the column does not allow nulls"
-expect 2 load apply --table by_day --mode merge --key d --newer-by ts
+expect 2 load apply --table by_day --mode merge --key d --version-field ts
 assert_stderr "the key of [0-9]* rows is null"
-expect 2 load apply --table twice --mode merge --key id --newer-by note
+expect 2 load apply --table twice --mode merge --key id --version-field note
 assert_stderr duplicate_key
 expect 2 load apply --table nowhere --fixed-columns
 assert_stderr no_such_table
@@ -149,7 +149,7 @@ kafka: {brokers: ["127.0.0.1:9092"]}
 topics: {P: {}}
 sinks:
   - {kind: lake, name: lake, from: [P], url: "s3://lake/agg"}
-  - {kind: warehouse, name: wh, from: lake, url: "redshift-serverless://wg/shop", role: default, table: orders, key: [id], newer_by: note}
+  - {kind: warehouse, name: wh, from: lake, url: "redshift-serverless://wg/shop", role: default, table: orders, key: [id], version_field: note}
 END
 ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100

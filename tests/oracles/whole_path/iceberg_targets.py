@@ -45,7 +45,7 @@ class Iceberg(Target):
 
     def sink(self, name):
         """Returns the start of a command for the place of this table."""
-        return f"lake-sink --url {self.url}"
+        return f"lake-sink --lake {self.url}"
 
     def command(self, has_messages):
         """`has_messages` is None if the command reads the topic itself."""
@@ -176,7 +176,7 @@ class IcebergInCatalog(Iceberg):
         return self.name if name == self.neighbour else name
 
     def sink(self, name):
-        return f"lake-sink --url {self.url} --catalog {self.catalog.uri} --namespace {self.identifier(name)[0]}"
+        return f"lake-sink --lake {self.url} --catalog {self.catalog.uri} --namespace {self.identifier(name)[0]}"
 
     def open(self, name):
         return self.catalog.load_table(self.identifier(name))

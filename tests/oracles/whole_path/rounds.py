@@ -137,7 +137,7 @@ class Round:
         uses_offsets = needs_messages or self.sink_name in STORES and self.rng.random() < 0.5
         command = self.sink.command
         if uses_offsets:
-            command = command.removesuffix(" --newer-by rev").replace(f" --topic {first}", "") + " --messages"
+            command = command.removesuffix(" --version-field rev").replace(f" --topic {first}", "") + " --messages"
         # A reader of offsets refuses a recreated topic.
         self.can_recreate_topics = not uses_offsets
         argv = ["kafka-relay", "--from", f"topic:{last}", "--until", "end", *brokers, "--state", "relay.state", *self.roll_args(), "--into", command]

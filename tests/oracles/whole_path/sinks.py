@@ -37,7 +37,7 @@ class Lake(Sink):
     def __init__(self, directory, table, rng, python, options):
         self.directory, self.python = directory, python
         self.lake, self.name = directory / "lake", table.name
-        self.command = f"lake-sink --url file:{self.lake} --topic {self.name} {options}"
+        self.command = f"lake-sink --lake file:{self.lake} --topic {self.name} {options}"
         if table.has_time_cursor and table.columns["rev"].sql != "TEXT" and rng.random() < 0.5:
             self.command += " --partition 'hour=hour(rev)'"
 
@@ -45,7 +45,7 @@ class Lake(Sink):
         """Yields the rows in order of arrival."""
         if not (self.lake / self.name / "metadata/version-hint.text").exists():
             return iter(())
-        subprocess.run(["lake-sink", "--check", "--url", f"file:{self.lake}"], check=True, capture_output=True)
+        subprocess.run(["lake-sink", "--check", "--lake", f"file:{self.lake}"], check=True, capture_output=True)
         json_columns = export(self.python, self.directory, self.lake / self.name)
         return parquet_rows(self.directory / "rows.parquet", columns, json_columns)
 
@@ -57,7 +57,7 @@ class Iceberg(Sink):
         self.directory, self.path, self.python = directory, directory / "tables" / table.name, python
         # A table has no order of arrival, so each key must have only its last row.
         self.merges = bool(table.key)
-        sink = f"lake-sink --url file:{directory}/tables --topic {table.name}"
+        sink = f"lake-sink --lake file:{directory}/tables --topic {table.name}"
         self.command = sink + f" --key {','.join(table.key)}" * self.merges
         if table.has_time_cursor and table.columns["rev"].sql != "TEXT" and rng.random() < 0.5:
             self.command += " --partition 'hour=hour(rev)'"

@@ -14,7 +14,7 @@ class Store(Sink):
         self.table = table.name
         # The first column of a composite key is the partition key.
         parts = " ".join(f"--{part} {name}" for part, name in zip(("pk", "sk"), table.key))
-        self.command = f"nosql-put {store_args} --table {self.table} {parts}{'' if has_changes else ' --newer-by rev'}"
+        self.command = f"nosql-put {store_args} --table {self.table} {parts}{'' if has_changes else ' --version-field rev'}"
 
 
 def field(row, name):

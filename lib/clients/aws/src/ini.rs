@@ -12,7 +12,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, Settings)>, String> {
     let mut sections: Vec<(String, Settings)> = Vec::new();
     // The last setting and its indentation. A line that is indented further continues it.
     let mut open_setting: Option<(String, usize)> = None;
-    for (line_number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+    for (line_number, line) in (1..).zip(text.lines()) {
         let (content, indent) = (line.trim(), line.len() - line.trim_start().len());
         if content.is_empty() || content.starts_with(['#', ';']) {
             continue;
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn reads_indented_settings_colons_and_comments() {
-        let text = "\u{feff}[a] # note\r\n  Region: r # note\r\n  ; note\r\n  url = http://h:1/#x\r\n\n[b]\nkey=c=d\nempty =\n";
+        let text = "[a] # note\r\n  Region: r # note\r\n  ; note\r\n  url = http://h:1/#x\r\n\n[b]\nkey=c=d\nempty =\n";
         assert_eq!(flatten(text), ["a|region|r", "a|url|http://h:1/#x", "b|key|c=d"]);
     }
 

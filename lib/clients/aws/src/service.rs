@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use http_client::{Client, percent_encode};
 use process::StopSignal;
 use serde_json::{Map, Value};
+use url::Url;
 
 use crate::api::{Api, Protocol};
 use crate::error::ErrorHeaders;
@@ -55,13 +56,12 @@ impl Options {
             }
             return Ok(api.default_endpoint(&self.region, self.variant));
         };
-        let (scheme, rest) = endpoint.trim_end_matches('/').split_once("://").unwrap_or_default();
-        let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        if !["http", "https"].contains(&scheme) || host.is_empty() || rest.contains(['@', '?', '#']) {
-            return Err("a server must be https://HOST[:PORT]".to_owned());
-        }
-        // The signature covers the host as it is sent, which is in lower case.
-        Ok(format!("{scheme}://{}{path}", host.to_ascii_lowercase()))
+        let is_server =
+            |url: &Url| ["http", "https"].contains(&url.scheme()) && !endpoint.contains(['@', '?', '#']);
+        let url =
+            Url::parse(endpoint).ok().filter(is_server).ok_or("a server must be https://HOST[:PORT]")?;
+        // The signature covers the host as it is sent: in lower case, and without a default port.
+        Ok(url.as_str().trim_end_matches('/').to_owned())
     }
 }
 

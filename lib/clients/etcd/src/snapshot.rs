@@ -93,7 +93,7 @@ impl SnapshotHasher {
     pub fn finish(self) -> SnapshotDigest {
         let file_hash = self.database_hasher.clone().chain_update(&self.tail);
         let is_valid = self.database_hasher.finalize().as_slice() == self.tail;
-        let sha256 = file_hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+        let sha256 = data_encoding::HEXLOWER.encode(&file_hash.finalize());
         SnapshotDigest { is_valid, bytes: self.total_bytes, sha256 }
     }
 }

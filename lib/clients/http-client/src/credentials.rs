@@ -31,7 +31,11 @@ impl Token {
         let token = match self {
             Self::Text(token) => token.clone(),
             Self::Login { user, password } => return Ok(basic_auth(user, password)),
-            Self::File(path) => text_input::decode_text_lossy(&files::read(path, MAX_TOKEN_BYTES)?),
+            Self::File(path) => {
+                let invalid =
+                    |error: text_input::Error| files::Error::Io { path: path.clone(), source: error.into() };
+                text_input::decode_text(&files::read(path, MAX_TOKEN_BYTES)?).map_err(invalid)?
+            }
         };
         Ok(format!("Bearer {}", token.trim()))
     }

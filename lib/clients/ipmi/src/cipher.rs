@@ -6,7 +6,6 @@
 use aes::Aes128;
 use aes::cipher::{BlockModeDecrypt, BlockModeEncrypt, KeyIvInit};
 use ring::hmac;
-use ring::rand::{SecureRandom, SystemRandom};
 
 /// A cipher suite, named by its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +79,7 @@ impl SessionKeys {
     /// Encrypts a message with AES-CBC. The result is a random IV followed by the padded ciphertext.
     pub(crate) fn encrypt(&self, message: &[u8]) -> Vec<u8> {
         let mut payload = vec![0; AES_BLOCK_BYTES];
-        SystemRandom::new().fill(&mut payload).expect("the system has random numbers");
+        getrandom::fill(&mut payload).expect("the system has random numbers");
         payload.extend(message);
         let pad_length =
             u8::try_from(AES_BLOCK_BYTES - 1 - message.len() % AES_BLOCK_BYTES).expect("less than a block");

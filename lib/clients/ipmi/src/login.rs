@@ -5,7 +5,6 @@
 
 use fault::FaultKind;
 use ring::hmac;
-use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::cipher::{Cipher, SessionKeys};
 use crate::transport::Transport;
@@ -180,6 +179,6 @@ fn read_field<const N: usize>(response: &[u8], offset: usize) -> Result<[u8; N]>
 
 fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).expect("the system has random numbers");
+    getrandom::fill(&mut bytes).expect("the system has random numbers");
     bytes
 }

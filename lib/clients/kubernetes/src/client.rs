@@ -1,7 +1,5 @@
 //! Requests to the API server: reads, writes, pagination, and retries.
 
-use std::collections::hash_map::RandomState;
-use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -297,8 +295,7 @@ impl Client {
 
 /// Returns a random delay of up to a quarter of `wait`, so that throttled clients do not all retry at once.
 fn jitter(wait: Duration) -> Duration {
-    // The random keys of a `RandomState` are good enough for jitter.
-    let random_permille = u32::try_from(RandomState::new().hash_one(wait) % 1_000).unwrap_or_default();
+    let random_permille = getrandom::u32().unwrap_or_default() % 1_000;
     wait / 4 * random_permille / 1_000
 }
 

@@ -38,19 +38,8 @@ pub(crate) fn load(paths: &[PathBuf], context: Option<&str>) -> Result<Context> 
 
 pub(crate) fn read(path: &Path) -> Result<Kubeconfig> {
     let bytes = files::read(path, yaml::MAX_BYTES)?;
-    parse(&decode(&bytes), path.parent().unwrap_or(Path::new("")))
-}
-
-/// Decodes UTF-8, or the UTF-16 that PowerShell's redirection writes.
-fn decode(bytes: &[u8]) -> String {
-    let decode_utf16 = |units: &[u8], from_bytes: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&units.as_chunks().0.iter().copied().map(from_bytes).collect::<Vec<_>>())
-    };
-    match bytes {
-        [0xFF, 0xFE, units @ ..] => decode_utf16(units, u16::from_le_bytes),
-        [0xFE, 0xFF, units @ ..] => decode_utf16(units, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    }
+    let text = text_input::decode_text(&bytes).map_err(|error| Error::config(error.to_string()))?;
+    parse(&text, path.parent().unwrap_or(Path::new("")))
 }
 
 /// Parses one file. Relative paths in it are resolved against `dir`.

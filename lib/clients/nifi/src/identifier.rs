@@ -17,7 +17,7 @@ fn uuid_v5(namespace: &[u8; 16], name: &str) -> String {
     uuid_bytes.copy_from_slice(&hash[..16]);
     uuid_bytes[6] = uuid_bytes[6] & 0x0f | 0x50;
     uuid_bytes[8] = uuid_bytes[8] & 0x3f | 0x80;
-    let hex: String = uuid_bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = data_encoding::HEXLOWER.encode(&uuid_bytes);
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }
 

@@ -60,7 +60,7 @@ impl Session {
                 engine_id: Vec::new(),
                 keys: None,
                 clock: EngineClock { boots: 0, time: 0, received_at: Instant::now() },
-                salt: std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0),
+                salt: getrandom::u64().expect("the system has random numbers"),
             })),
         }
     }

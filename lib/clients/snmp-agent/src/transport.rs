@@ -1,6 +1,5 @@
 //! UDP transport: sends one request at a time, with retries and timeouts.
 
-use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::os::fd::AsFd;
@@ -65,7 +64,7 @@ impl Transport {
             config: config.clone(),
             buffer: vec![0; 1 << 16],
             // A random first ID keeps third parties from guessing which response is expected.
-            request_id: i32::try_from(RandomState::new().hash_one(0) >> 34).unwrap_or_default(),
+            request_id: (getrandom::u32().unwrap_or_default() >> 2).cast_signed(),
             request_count: 0,
             has_responded: false,
         })

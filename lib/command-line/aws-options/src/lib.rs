@@ -43,7 +43,7 @@ pub struct AwsArgs {
     #[arg(long, value_name = "FILE")]
     credentials_file: Option<PathBuf>,
     /// Time limit for one request
-    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "30s")]
+    #[arg(long, value_name = "TIME", default_value = "30s")]
     request_timeout: Duration,
     /// Number of tries for each request
     #[arg(long, value_name = "N", default_value = "8")]

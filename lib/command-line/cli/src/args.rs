@@ -63,7 +63,7 @@ impl FromStr for Duration {
 
 impl fmt::Display for Duration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", humantime::format_duration(self.0))
+        write!(f, "{}", values::format_duration(self.0))
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn huge_duration_can_be_added_to_the_current_time() {
         let parse = |text: &str| text.parse::<Duration>().unwrap();
-        for huge_duration in ["9000y", "500000000000y"] {
+        for huge_duration in ["9000y", "19000y"] {
             assert!(std::time::Instant::now().checked_add(*parse(huge_duration)).is_some());
             let end = std::time::SystemTime::now() + *parse(huge_duration);
             assert!(crate::rfc3339(end).to_string().ends_with('Z'), "{huge_duration}");

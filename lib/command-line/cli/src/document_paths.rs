@@ -33,7 +33,7 @@ impl Input {
 
     /// Returns the path by which this process opens a file that the document names.
     ///
-    /// A relative path starts at the document. A file that only the working directory has is used with a warning.
+    /// A relative path starts at the document. A file that only the working directory has is not found.
     /// The path stays as it is written if that opens the same content, or if there is no such file.
     pub fn locate(&self, path: &str) -> String {
         let Some(beside) = self.directory().map(|directory| directory.join(path)) else {
@@ -41,15 +41,7 @@ impl Input {
         };
         let is_missing = |file: &Path| file.try_exists().is_ok_and(|exists| !exists);
         let (has_beside, has_working) = (!is_missing(&beside), Path::new(path).exists());
-        if !has_beside {
-            if has_working {
-                warn_once(
-                    format!(
-                        "{self}: {path} is not beside this document, so that of the working directory is used"
-                    ),
-                    format!("move it to {}, or write its absolute path", beside.display()),
-                );
-            }
+        if !has_beside && !has_working {
             return path.to_owned();
         }
         if has_working && is_same(Path::new(path), &beside) {

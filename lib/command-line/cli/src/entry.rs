@@ -96,7 +96,7 @@ fn parse_and_run<A: Parser>(
     run: impl FnOnce(&A, &mut Out) -> Result,
 ) -> Result<u8> {
     let command = build_command::<A>(tool, &argv);
-    let argv = restore_hyphens(&command, argv);
+    refuse_pasted_options(&argv)?;
     let (command, argv) = operands::convert(command, argv);
     let mut command = adapt(command, &argv)?;
     if let Some(generated_text) = schema_or_generated_text(tool, &command, &argv)? {
@@ -213,19 +213,17 @@ fn build_command<A: Parser>(tool: &Tool, argv: &[OsString]) -> Command {
     )
 }
 
-/// Restores the hyphens of options that a mail or chat program has turned into typographic dashes.
-fn restore_hyphens(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
-    fn has_option(command: &Command, name: &str) -> bool {
-        let has_name = |arg: &Arg| {
-            arg.get_long() == Some(name)
-                || arg.get_short().is_some_and(|short| name.strip_prefix(short) == Some(""))
-        };
-        // `adapt` adds --platform later.
-        name == "platform"
-            || command.get_arguments().any(has_name)
-            || command.get_subcommands().any(|subcommand| has_option(subcommand, name))
-    }
-    typography::normalize_args(argv, |name| has_option(command, name))
+/// An option whose hyphens a mail or chat program has turned into a dash would be taken for an operand.
+fn refuse_pasted_options(argv: &[OsString]) -> Result<()> {
+    let arguments = argv.iter().take_while(|argument| *argument != "--");
+    let pasted =
+        arguments.filter_map(|argument| argument.to_str()).find(|text| typography::is_pasted_option(text));
+    let Some(argument) = pasted else { return Ok(()) };
+
+    // The value may be a secret.
+    let option = argument.split(|c: char| c == '=' || c.is_whitespace()).next().unwrap_or_default();
+    let hint = typography::hint(argument).unwrap_or_default();
+    Err(Error::invalid("reading arguments", format!("`{option}` has a typographic character")).hint(hint))
 }
 
 /// Returns the output of `--schema SIDE` or `--generate WHAT`, which need no other argument; `None` if

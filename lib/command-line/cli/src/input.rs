@@ -44,13 +44,10 @@ impl Input {
         let context = format!("reading {self}");
         let utf8_bytes =
             read_limited(InputReader::text(self.open().context(&context)?), limit_bytes, &context)?;
-        String::from_utf8(utf8_bytes)
-            .invalid(context)
-            .map_err(|error| error.hint("iconv -f WINDOWS-1252 -t UTF-8 FILE"))
+        text_input::decode_text(&utf8_bytes).context(context)
     }
 
-    /// Reads and parses a user-written document, such as the platform document. If parsing fails, retries
-    /// with the dashes, quotes and spaces that a word processor may have replaced restored to ASCII.
+    /// Reads and parses a user-written document, such as the platform document.
     ///
     /// # Errors
     /// Fails with all problems of the document, each with its line number.
@@ -74,12 +71,7 @@ impl Input {
             return default.parse_document_with_limit(limit_bytes, parse);
         }
         let document_text = self.read_text(limit_bytes)?;
-        let parse_result =
-            parse(&document_text).or_else(|problems| match typography::normalize_document(&document_text) {
-                Some(repaired) => parse(&repaired),
-                None => Err(problems),
-            });
-        parse_result.map_err(|problems| match ForeignFormat::detect_text(&document_text) {
+        parse(&document_text).map_err(|problems| match ForeignFormat::detect_text(&document_text) {
             _ if document_text.starts_with("{\"record\":") => {
                 Error::invalid(format!("reading {self}"), "these are records of a command, not a document")
                     .hint("check the order of the arguments")

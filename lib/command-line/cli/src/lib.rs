@@ -76,7 +76,6 @@ pub use embed_schemas::schemas;
 pub use entry::{Tool, main, main_with};
 pub use fault::{Context, Error, normalize_message};
 pub use host::host_name;
-pub use humantime::format_rfc3339_millis as rfc3339;
 pub use input::{Input, Records};
 pub use message::{info, verbose, warn, warn_finding, warn_missing_fields, warn_once, warn_with_hint};
 pub use metrics::{MetricFamily, MetricsArgs, skip_metrics};
@@ -91,8 +90,9 @@ pub use secret::{
 pub use state::{StateArgs, quarantine_state};
 pub use steps::StepReporter;
 pub use suggestion::{alternatives, mistyped, option_hint};
-pub use table::{terminal_columns, wrap_text};
+pub use table::{align_columns, terminal_columns, wrap_text};
 pub use values::Address as HostPort;
+pub use values::time::format_millis as rfc3339;
 pub use watch::{RunContext, WatchArgs};
 
 /// The result of a command's `run` function, and of its fallible steps.

@@ -31,7 +31,7 @@ impl Line {
 
     fn draw(&mut self, tool: &str, elapsed: Duration) {
         let activity = self.activity.as_deref().unwrap_or("running").replace(char::is_control, " ");
-        let elapsed = humantime::format_duration(Duration::from_secs(elapsed.as_secs()));
+        let elapsed = values::format_duration(Duration::from_secs(elapsed.as_secs()));
         let columns = termios::tcgetwinsize(io::stderr()).ok().map(|size| usize::from(size.ws_col));
         // A line that wraps cannot be erased.
         let width = columns.filter(|count| *count > 0).unwrap_or(80) - 1;

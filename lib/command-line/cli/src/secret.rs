@@ -53,8 +53,7 @@ pub fn read_shared_password(reference: &SecretRef) -> Result<String> {
 /// # Errors
 /// As [`read_secret_bytes`], or if it is not text.
 pub fn read_secret_text(reference: &SecretRef) -> Result<String> {
-    text_input::decode_text(&read_secret_bytes(reference)?)
-        .ok_or_else(|| Error::invalid(context(reference), "not text").hint("save it as UTF-8"))
+    text_input::decode_text(&read_secret_bytes(reference)?).context(context(reference))
 }
 
 /// Reads a secret unchanged, for a parser of keys.

@@ -61,21 +61,15 @@ impl Table {
             let _ = writeln!(table_text, "all: {}\n", constant_columns.join(", "));
         }
         let max_cell_width = |c: usize| rows.iter().map(|row| row[c].width()).max().unwrap_or_default();
-        let widths: Vec<_> =
-            columns.iter().map(|&c| (c, max_cell_width(c).max(self.header[c].width()))).collect();
-        let line_width: usize = widths.iter().map(|(_, width)| width + 2).sum();
+        let line_width: usize =
+            columns.iter().map(|&c| max_cell_width(c).max(self.header[c].width()) + 2).sum();
         if self.max_width.is_some_and(|max_width| line_width > max_width + 2) {
             return table_text + &self.render_vertical(&rows, &columns);
         }
-        for row in std::iter::once(&self.header).chain(&rows) {
-            let mut line = String::new();
-            for &(column, width) in &widths {
-                let gap = width - row[column].width() + 2;
-                let _ = write!(line, "{}{:gap$}", row[column], "");
-            }
-            let _ = writeln!(table_text, "{}", line.trim_end());
-        }
-        table_text
+
+        let shown_cells = |row: &Vec<String>| columns.iter().map(|&c| row[c].clone()).collect();
+        let lines: Vec<_> = std::iter::once(&self.header).chain(&rows).map(shown_cells).collect();
+        table_text + &align_columns(&lines, |_| false)
     }
 
     /// Renders rows that are too wide for the terminal with one field on each line.
@@ -101,6 +95,27 @@ impl Table {
         };
         rows.iter().map(render_row).collect::<Vec<_>>().join("\n")
     }
+}
+
+/// Returns a line for each row, with the cells of a column below each other.
+pub fn align_columns(rows: &[Vec<String>], is_right_aligned: impl Fn(usize) -> bool) -> String {
+    let column_width = |index: usize| rows.iter().map(|row| row[index].width()).max().unwrap_or_default();
+    let widths: Vec<_> = (0..rows.first().map_or(0, Vec::len)).map(column_width).collect();
+
+    let mut text = String::new();
+    for row in rows {
+        let mut line = String::new();
+        for (index, cell) in row.iter().enumerate() {
+            let padding = " ".repeat(widths[index] - cell.width());
+            if is_right_aligned(index) {
+                line.extend([&padding, cell, "  "]);
+            } else {
+                line.extend([cell, &padding, "  "]);
+            }
+        }
+        text.extend([line.trim_end(), "\n"]);
+    }
+    text
 }
 
 /// Returns the width of standard output, at least 40; `None` if it is not a terminal.

@@ -51,7 +51,7 @@ pub struct ConnectionArgs {
     #[command(flatten)]
     transport: TransportArgs,
     /// Time limit for each request
-    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "10s")]
+    #[arg(long, value_name = "TIME", default_value = "10s")]
     pub request_timeout: Duration,
     /// Number of attempts for each request
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..=100))]

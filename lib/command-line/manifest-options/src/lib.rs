@@ -196,6 +196,7 @@ impl FileEdit<'_> {
         };
         // Replace the target of a symbolic link, not the link.
         let path = fs::canonicalize(file).context(&context)?;
+        let _lock = files::EditLock::acquire(&[&path]).context(&context)?;
         if files::read(&path, MAX_FILE_BYTES).context(&context)? != self.original.content.as_bytes() {
             return Err(Error::unavailable(context, "another program has changed it since it was read"));
         }

@@ -36,7 +36,7 @@ pub struct RegistryArgs {
     #[arg(long, value_name = "DIR")]
     pub hosts_dir: Option<PathBuf>,
     /// Time limit for a response, and for a transfer without progress
-    #[arg(long, visible_alias = "stall", value_name = "TIME", default_value = "1m")]
+    #[arg(long, value_name = "TIME", default_value = "1m")]
     stall_timeout: Duration,
     /// Number of attempts without progress before giving up
     #[arg(long, value_name = "N", default_value = "6")]

@@ -23,7 +23,7 @@ pub struct RowInputArgs {
     /// CSV: the character around fields, or none [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_quote)]
     quote: Option<u8>,
-    /// CSV: encoding, such as windows-1250 [default: UTF-8, UTF-16 or Windows-1252]
+    /// CSV: encoding, such as windows-1250 [default: UTF-8, or that of a byte order mark]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
     /// CSV: the line with the names of the columns [default: the first after any titles]

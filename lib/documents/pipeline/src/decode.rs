@@ -12,8 +12,8 @@ use crate::expressions::{Aggregate, Partition};
 use crate::graph::Edges;
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
-    NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
-    SourceEngine, TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
+    NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Roll, Schedule, Shape, Sink, Source, SourceEngine,
+    TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
 use crate::{capture, clean, cron, defaults, page, query, transform, validators, workload};
@@ -222,12 +222,11 @@ fn decode_source(field: &Field) -> Source {
     let mut source = Source::default();
     let Some(mut keys) = field.mapping() else { return source };
     let mode_choices = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
-    let role_choices = [("transactional", Role::Transactional), ("analytical", Role::Analytical)];
     source.name = keys.required("name", validators::label).unwrap_or_default();
     let engine_choices = [("native", SourceEngine::Native), ("nifi", SourceEngine::Nifi)];
     source.engine = keys.optional_or("engine", SourceEngine::default(), |f| f.one_of(&engine_choices));
     source.from = keys.required("from", validators::name).unwrap_or_default();
-    source.role = keys.optional_or("role", Role::default(), |f| f.one_of(&role_choices));
+    keys.former("role");
     source.table = keys.required("table", validators::name).unwrap_or_default();
     source.columns = keys.optional_or("columns", Vec::new(), names_or_empty);
     source.mode = keys.optional_or("mode", Mode::default(), |f| f.one_of(&mode_choices));

@@ -41,8 +41,8 @@ pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef
 pub use graph::{Graph, Storage, TopicKind};
 pub use model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, KafkaLogin, Lake, LoadMode, Mode, Nosql,
-    NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source,
-    SourceEngine, TableFormat, TimeUnit, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
+    NosqlKind, OnEmpty, Partitioner, Pipeline, Registry, Roll, Schedule, Shape, Sink, Source, SourceEngine,
+    TableFormat, TimeUnit, Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
 };
 pub use page::{Chart, ChartStyle, Page};
 pub use query::{Lookup, Query, QueryEmit, QueryInput, QueryTime, Spark};

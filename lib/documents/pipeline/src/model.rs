@@ -255,9 +255,6 @@ pub struct Source {
     pub engine: SourceEngine,
     /// The name of the database to read.
     pub from: String,
-    /// The kind of workload that the database serves.
-    #[serde(default)]
-    pub role: Role,
     /// The table, with its schema where it has one.
     pub table: String,
     /// The columns to read; empty for all.
@@ -335,18 +332,6 @@ pub enum SourceEngine {
     Native,
     /// A flow that nifi-flow generates.
     Nifi,
-}
-
-/// The kind of workload that a database serves.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// Many small changes (OLTP).
-    #[default]
-    Transactional,
-    /// Few large queries (OLAP).
-    Analytical,
 }
 
 /// The extraction mode of a source.

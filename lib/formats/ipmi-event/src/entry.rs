@@ -111,7 +111,7 @@ impl SelEntry {
             SelRecord::Oem { record_type, manufacturer_id, data } => {
                 let manufacturer = manufacturer_id
                     .map_or_else(String::new, |manufacturer| format!(" of maker {manufacturer}"));
-                let hex_data: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
+                let hex_data = data_encoding::HEXLOWER.encode(data);
                 HardwareEvent {
                     message: format!("entry of type {record_type:#04x}{manufacturer}: {hex_data}"),
                     ..event

@@ -31,6 +31,10 @@ use jaq_json::{Val, read};
 /// The maximum number of evaluation steps for one input value.
 pub const MAX_STEPS: u32 = 100_000;
 
+/// The maximum number of operators, brackets and keywords in an expression. Each may add a level of recursion to the
+/// compiler and to the evaluation.
+pub const MAX_OPERATORS: usize = 2000;
+
 /// The maximum size of a string, an array or the output.
 pub const MAX_VALUE_BYTES: usize = 16 << 20;
 
@@ -107,6 +111,15 @@ impl Filter {
     /// # Errors
     /// Returns a message with the position of a syntax error, or with the undefined names.
     pub fn parse(text: &str) -> Result<Self, String> {
+        if count_operators(text) > MAX_OPERATORS {
+            return Err(format!(
+                "it has more than {MAX_OPERATORS} operators; for a list of values, use `one_of` or `discard`"
+            ));
+        }
+        with_large_stack(|| Self::compile(text)).map_err(|error| error.to_string())?
+    }
+
+    fn compile(text: &str) -> Result<Self, String> {
         let arena = Arena::default();
         // Load the expression on its own first, so that error positions refer to the user's text.
         Loader::new([])
@@ -154,6 +167,15 @@ impl Filter {
             Some(Ok(_)) => Err("it returns more than one value".to_owned()),
         }
     }
+}
+
+/// Counts those in strings too, which may have expressions in them.
+fn count_operators(text: &str) -> usize {
+    const KEYWORDS: [&str; 10] =
+        ["or", "and", "if", "elif", "try", "as", "def", "reduce", "foreach", "label"];
+    let symbols = text.chars().filter(|c| "|,+-*/%([{?<>=".contains(*c));
+    let keywords = text.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| KEYWORDS.contains(word));
+    symbols.count() + keywords.count()
 }
 
 fn describe_syntax_error<P>(errors: load::Errors<&str, P>, text: &str) -> String {
@@ -400,5 +422,21 @@ mod tests {
         assert_eq!(Filter::parse("foo(1)").unwrap_err(), "no filter foo");
         assert_eq!(Filter::parse("$x").unwrap_err(), "no variable $x");
         assert!(Filter::parse("").is_err());
+    }
+
+    #[test]
+    fn expressions_up_to_the_limit_run_and_longer_ones_are_refused() {
+        let shapes: [fn(usize) -> String; 5] = [
+            |count| format!("true{}", " or true".repeat(count)),
+            |count| format!("1{}", "+1".repeat(count)),
+            |count| format!(".{}", "|.".repeat(count)),
+            |count| format!("{}1{}", "(".repeat(count), ")".repeat(count)),
+            |count| format!("{}1", "-".repeat(count)),
+        ];
+        for shape in shapes {
+            let filter = Filter::parse(&shape(MAX_OPERATORS)).unwrap();
+            assert!(with_large_stack(|| filter.apply(b"1")).unwrap().is_ok(), "{}", shape(1));
+            assert!(Filter::parse(&shape(MAX_OPERATORS + 1)).unwrap_err().contains("more than 2000"));
+        }
     }
 }

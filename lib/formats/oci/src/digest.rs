@@ -1,6 +1,6 @@
 //! Content digests: parsing, hashing and verification.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::str::FromStr;
 
@@ -145,9 +145,7 @@ impl Hasher {
             HasherState::Sha256(state) => ("sha256:".to_owned(), state.finalize().to_vec()),
             HasherState::Sha512(state) => ("sha512:".to_owned(), state.finalize().to_vec()),
         };
-        for byte in hash_bytes {
-            let _ = write!(digest_text, "{byte:02x}");
-        }
+        data_encoding::HEXLOWER.encode_append(&hash_bytes, &mut digest_text);
         Digest(digest_text)
     }
 }

@@ -1,7 +1,5 @@
 //! Parses public keys and evaluates their self-signatures (RFC 9580, sections 5.5 and 10).
 
-use std::fmt::Write;
-
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
@@ -136,7 +134,7 @@ fn parse_key(packets: &[Packet]) -> Result<Key, Error> {
 fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)>) -> Key {
     let mut key = Key {
         version: primary.version,
-        fingerprint: upper_hex(&primary.fingerprint),
+        fingerprint: data_encoding::HEXUPPER.encode(&primary.fingerprint),
         created_at: primary.created_at,
         expires_at: None,
         is_revoked: false,
@@ -175,7 +173,7 @@ fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)
                     continue;
                 };
                 key.subkeys.push(Subkey {
-                    fingerprint: upper_hex(&subkey.fingerprint),
+                    fingerprint: data_encoding::HEXUPPER.encode(&subkey.fingerprint),
                     created_at: subkey.created_at,
                     expires_at: binding.key_validity_secs.map(|seconds| subkey.created_at + seconds),
                     is_revoked: signatures.iter().any(|signature| signature.kind == SUBKEY_REVOCATION),
@@ -223,13 +221,6 @@ fn parse_key_packet(packet: &Packet) -> Result<KeyPacket, Error> {
     let key_id = if version == 4 { &fingerprint[12..] } else { &fingerprint[..8] };
     let key_id = key_id.try_into().map_err(|_| truncated_error)?;
     Ok(KeyPacket { version, created_at, fingerprint, key_id })
-}
-
-fn upper_hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut hex, byte| {
-        let _ = write!(hex, "{byte:02X}");
-        hex
-    })
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub(crate) fn to_html(cell: &Cell, with_day: bool) -> String {
         Cell::Empty => String::new(),
         Cell::Number(text) => plot::group_thousands(text),
         Cell::Time(time_us) => format_time(*time_us, with_day),
-        Cell::Text(text) | Cell::Nested(text) => text
+        Cell::Text(text) | Cell::TimeText(_, text) | Cell::Nested(text) => text
             .lines()
             .map(|line| line.split(", ").map(link).collect::<Vec<_>>().join(", "))
             .collect::<Vec<_>>()

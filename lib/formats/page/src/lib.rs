@@ -24,6 +24,18 @@ impl Page {
         part::read_parts(lines).map(Self)
     }
 
+    /// Reads a user's rows, one a line, as one section. No field is a record's type, and only `time_columns` have times.
+    ///
+    /// # Errors
+    /// As [`Page::read`].
+    pub fn of_rows(
+        heading: page_records::PagePart,
+        lines: &[u8],
+        time_columns: &[String],
+    ) -> Result<Self, String> {
+        part::read_rows(heading, lines, time_columns).map(|part| Self(vec![part]))
+    }
+
     /// Whether there were no records.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

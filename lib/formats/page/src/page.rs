@@ -145,12 +145,16 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     let chart_value = |(cell, column): (&Cell, &Column)| match cell {
         Cell::Empty => Value::Null,
         Cell::Text(_) if column.kind == ColumnKind::Time => day_micros(cell).map_or(Value::Null, Value::Time),
-        Cell::Time(time_us) if column.kind == ColumnKind::Time => Value::Time(*time_us),
+        Cell::Time(time_us) | Cell::TimeText(time_us, _) if column.kind == ColumnKind::Time => {
+            Value::Time(*time_us)
+        }
         Cell::Time(time_us) => Value::Text(cell_format::format_time(*time_us, true)),
         Cell::Number(text) if column.kind == ColumnKind::Number => {
             text.parse().map_or(Value::Null, Value::Number)
         }
-        Cell::Number(text) | Cell::Text(text) | Cell::Nested(text) => Value::Text(text.clone()),
+        Cell::Number(text) | Cell::Text(text) | Cell::TimeText(_, text) | Cell::Nested(text) => {
+            Value::Text(text.clone())
+        }
     };
     for row in &part.rows {
         rows.push(row.iter().zip(&columns).map(chart_value).collect());
@@ -182,7 +186,10 @@ fn render_table(part: &Part) -> String {
     let columns: Vec<_> = columns.into_iter().filter(|col| !is_checksum(col)).collect();
     let (columns, prose_columns) = split_off_prose(part, columns);
     let is_wide = columns.len() > MAX_NARROW_COLUMNS || !prose_columns.is_empty();
-    let format_cell = |row: &[Cell], col: usize| cell_format::to_html(&row[col], days[col].is_none());
+    let format_cell = |row: &[Cell], col: usize| match &row[col] {
+        Cell::Number(text) if part.is_verbatim => text.clone(),
+        cell => cell_format::to_html(cell, days[col].is_none()),
+    };
     let name_of = |col: usize| escape_xml(&label(&part.columns[col].name));
     let mut table = String::new();
     if !constant_columns.is_empty() {

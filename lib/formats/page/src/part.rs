@@ -12,6 +12,8 @@ pub(crate) struct Part {
     pub(crate) heading: PagePart,
     /// Whether a person has written the title. Otherwise it is the type of the records.
     pub(crate) is_titled: bool,
+    /// Whether it has a user's rows, whose numbers may be codes.
+    pub(crate) is_verbatim: bool,
     pub(crate) columns: Vec<Column>,
     /// One cell per column. Until `finish` pads them, rows added before a column are shorter.
     pub(crate) rows: Vec<Vec<Cell>>,
@@ -32,6 +34,8 @@ pub(crate) enum Cell {
     Number(String),
     /// Microseconds since 1970.
     Time(i64),
+    /// A text that a chart may place as this time. A table shows it as it is.
+    TimeText(i64, String),
     Text(String),
     /// The JSON text of an array or object, until `read_parts` turns it into text or a part of its own.
     Nested(String),
@@ -101,26 +105,58 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
     Ok(finished_parts)
 }
 
-/// Parses a line into its record type and its other fields.
-fn parse_record(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::ScanError> {
-    let (mut record, mut record_fields) = (String::new(), Vec::new());
-    ndjson::for_each_field(line, |name, value| match (&*name.decode(), value.text()) {
-        ("record", Some(kind)) => record = kind.into_owned(),
-        (name, _) => record_fields.push((name.to_owned(), parse_cell(&value))),
-    })?;
-    Ok((record, record_fields))
+/// Returns a user's rows as one part.
+pub(crate) fn read_rows(heading: PagePart, lines: &[u8], time_columns: &[String]) -> Result<Part, String> {
+    let mut part = Part { heading, is_titled: true, is_verbatim: true, ..Part::default() };
+    for line in lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
+        let mut fields = Vec::new();
+        ndjson::for_each_field(line, |name, value| {
+            let name = name.decode().into_owned();
+            let cell = parse_cell(&value, time_columns.contains(&name));
+            fields.push((name, cell));
+        })
+        .map_err(|error| error.to_string())?;
+        part.add_row(fields);
+    }
+
+    part.flatten_nested_cells();
+    part.finish();
+    Ok(part)
 }
 
-fn parse_cell(value: &Value) -> Cell {
+/// Parses a line into its record type and its other fields. A type is a lower-case name; a user's row may have
+/// another value under that key.
+fn parse_record(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::ScanError> {
+    let is_type = |text: &str| text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
+    let mut record = String::new();
+    let mut fields = Vec::new();
+    ndjson::for_each_field(line, |name, value| {
+        let text = value.text().unwrap_or_default();
+        if name.decode() == "record" && is_type(&text) && !text.is_empty() {
+            record = text.into_owned();
+        } else {
+            // Commands print their times in UTC. A fraction that a table would cut off may be a user's.
+            let is_own_time = !record.is_empty() || text.ends_with('Z') && !text.contains('.');
+            fields.push((name.decode().into_owned(), parse_cell(&value, is_own_time)));
+        }
+    })?;
+    Ok((record, fields))
+}
+
+fn parse_cell(value: &Value, may_reformat_time: bool) -> Cell {
     match value {
         Value::Missing | Value::Null => Cell::Empty,
         Value::Bool(flag) => Cell::Text(if *flag { "yes" } else { "no" }.to_owned()),
         Value::Number(text) => Cell::Number((*text).to_owned()),
         Value::Text(text) => {
-            let text = text.decode();
+            let text = text.decode().into_owned();
             // Keep a plain date as text instead of showing it as midnight.
-            let time = time::parse_micros(&text).filter(|_| time::parse_days(&text).is_none());
-            time.map_or_else(|| Cell::Text(text.into_owned()), Cell::Time)
+            let is_date = time::parse_days(&text).is_some();
+            match time::parse_micros(&text) {
+                Some(micros) if !is_date && may_reformat_time => Cell::Time(micros),
+                Some(micros) if !is_date => Cell::TimeText(micros, text),
+                _ => Cell::Text(text),
+            }
         }
         Value::Array(text) | Value::Object(text) => Cell::Nested((*text).to_owned()),
     }
@@ -246,7 +282,9 @@ impl Part {
             let all_cells = |predicate: fn(&Cell) -> bool| cells.clone().all(predicate);
             self.columns[col].kind = match () {
                 () if all_cells(|cell| matches!(cell, Cell::Number(_))) => plot::ColumnKind::Number,
-                () if all_cells(|cell| matches!(cell, Cell::Time(_))) => plot::ColumnKind::Time,
+                () if all_cells(|cell| matches!(cell, Cell::Time(_) | Cell::TimeText(..))) => {
+                    plot::ColumnKind::Time
+                }
                 () => plot::ColumnKind::Text,
             };
         }

@@ -225,7 +225,7 @@ impl Bom {
         }
         hash.update(serde_json::to_vec(&self.list).unwrap_or_default());
         let hash = hash.finalize();
-        let hex: String = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
+        let hex = data_encoding::HEXLOWER.encode(&hash[..16]);
         format!("{}-{}-8{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
     }
 }

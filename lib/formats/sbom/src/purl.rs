@@ -116,21 +116,11 @@ impl fmt::Display for Purl {
 
 /// Percent-decodes a string (`%41` becomes `A`). Returns `None` for a malformed escape or invalid UTF-8.
 pub fn percent_decode(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut remaining_bytes = text.as_bytes();
-    while let Some((&byte, following_bytes)) = remaining_bytes.split_first() {
-        remaining_bytes = following_bytes;
-        if byte == b'%' {
-            // `from_str_radix` would accept a leading `+`.
-            let digits = remaining_bytes.get(..2).filter(|digits| digits[0] != b'+')?;
-            let digits = std::str::from_utf8(digits).ok()?;
-            bytes.push(u8::from_str_radix(digits, 16).ok()?);
-            remaining_bytes = &remaining_bytes[2..];
-        } else {
-            bytes.push(byte);
-        }
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return None;
     }
-    String::from_utf8(bytes).ok()
+    percent_encoding::percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 
 impl FromStr for Purl {

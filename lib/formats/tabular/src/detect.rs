@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use text_input::{ForeignFormat, InputReader};
+use text_input::{Encoding, ForeignFormat, InputReader};
 
 use crate::source::{Replay, Source};
 use crate::{Error, Format, csv};
@@ -82,7 +82,6 @@ fn read_magic(mut input: impl Read) -> io::Result<Vec<u8>> {
 pub(crate) struct Head {
     pub(crate) text: Vec<u8>,
     pub(crate) is_complete: bool,
-    pub(crate) is_utf16: bool,
 }
 
 pub(crate) enum Text {
@@ -98,8 +97,9 @@ pub(crate) fn text_kind<S: Source>(
     input: &mut Replay<S>,
     format: Option<Format>,
     promised: Option<Format>,
+    encoding: Option<&'static Encoding>,
 ) -> io::Result<Text> {
-    let mut reader = InputReader::text(input.peek());
+    let mut reader = InputReader::text(input.peek()).with_encoding(encoding);
     let (mut text, mut chunk, mut is_complete) = (Vec::new(), vec![0; CHUNK_BYTES], false);
     let mut line_count = 0;
     while text.len() < csv::SAMPLE_BYTES && !is_complete {
@@ -129,9 +129,7 @@ pub(crate) fn text_kind<S: Source>(
             return Ok(Text::Other);
         }
     }
-    let is_utf16 =
-        matches!(reader.input().head(), [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..]);
-    Ok(Text::Table(Head { text, is_complete, is_utf16 }))
+    Ok(Text::Table(Head { text, is_complete }))
 }
 
 /// Recognizes JSON, possibly with a broken first line. Lines before `new_start` were seen before.

@@ -23,11 +23,11 @@ mod source;
 use std::{fmt, io};
 
 pub use csv::{CsvOptions, DateOrder, DecimalMark, DeclaredType};
-pub use encoding_rs::Encoding;
 use fault::{Fault, FaultKind, HintedError};
 pub use invalid_row::InvalidRow;
 pub use reader::RowReader;
 pub use source::Source;
+pub use text_input::Encoding;
 pub use typed_json::{ColumnType, Columns};
 
 /// A format of rows.

@@ -213,17 +213,23 @@ impl<S: Source> RowReader<S> {
             }
             (None, _) => {}
         }
-        let head = match detect::text_kind(&mut input, *format, *promised_format)? {
+        let head = match detect::text_kind(&mut input, *format, *promised_format, csv.encoding)? {
             Text::Table(head) => head,
-            Text::Other => return Ok(State::Lines(InputReader::records(input))),
-            Text::BrokenJson => return Ok(State::Lines(InputReader::text(input))),
+            Text::Other => return Ok(State::Lines(InputReader::records(input).with_encoding(csv.encoding))),
+            Text::BrokenJson => {
+                return Ok(State::Lines(InputReader::text(input).with_encoding(csv.encoding)));
+            }
         };
-        let mut reader = InputReader::text(input);
+        let mut reader = InputReader::text(input).with_encoding(csv.encoding);
         io::copy(&mut (&mut reader).take(head.text.len() as u64), &mut io::sink())?;
         let mut csv = csv.clone();
         csv.separator = csv.separator.or((*format == Some(Format::Tsv)).then_some(b'\t'));
         let default_separator = if *promised_format == Some(Format::Tsv) { b'\t' } else { b',' };
-        let origin = Origin { default_separator, is_utf16: head.is_utf16, is_complete: head.is_complete };
+        let origin = Origin {
+            default_separator,
+            is_transcoded: reader.is_transcoded(),
+            is_complete: head.is_complete,
+        };
         let (converter, columns) = CsvConverter::new(head.text, origin, &csv, &mut self.notes)?;
         self.columns = columns;
         self.empty_csv_columns = Some(converter.empty_columns.clone());

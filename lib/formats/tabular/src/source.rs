@@ -76,11 +76,6 @@ impl<S: Source> Peek<'_, S> {
             || self.replay.is_eof
             || self.replay.source.is_ready_within(timeout)
     }
-
-    /// Returns all bytes that were read from the source.
-    pub(crate) fn head(&self) -> &[u8] {
-        &self.replay.head
-    }
 }
 
 impl<S: Read> Read for Peek<'_, S> {

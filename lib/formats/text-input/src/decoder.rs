@@ -2,9 +2,11 @@
 
 use std::io::{self, ErrorKind, Read};
 
+use encoding_rs::{Encoding, UTF_8};
+
 use crate::Error;
 use crate::decompress::Decompressor;
-use crate::encoding::{Encoding, Utf16Decoder};
+use crate::encoding::{Transcoder, refuse_unmarked_utf16};
 use crate::foreign::ForeignFormat;
 
 /// The number of bytes read or decompressed per step.
@@ -13,7 +15,10 @@ const CHUNK_BYTES: usize = 128 << 10;
 pub(crate) struct TextDecoder<R> {
     pub(crate) input: R,
     decompressor: Option<Decompressor>,
-    utf16: Option<Utf16Decoder>,
+    /// The encoding that the user has named.
+    pub(crate) encoding: Option<&'static Encoding>,
+    /// UTF-8 is passed on as it is: its readers validate what they use.
+    transcoder: Option<Transcoder>,
     /// Compressed bytes from the input, of which the first `consumed_bytes` are processed.
     compressed_bytes: Vec<u8>,
     consumed_bytes: usize,
@@ -26,17 +31,16 @@ pub(crate) struct TextDecoder<R> {
 
 impl<R: Read> TextDecoder<R> {
     pub(crate) fn new(input: R) -> Self {
-        let (decompressor, utf16, compressed) = (None, None, Vec::new());
-        let buffer = vec![0; CHUNK_BYTES];
         Self {
             input,
-            decompressor,
-            utf16,
-            compressed_bytes: compressed,
+            decompressor: None,
+            encoding: None,
+            transcoder: None,
+            compressed_bytes: Vec::new(),
             consumed_bytes: 0,
             may_have_output: false,
             has_bom: false,
-            buffer,
+            buffer: vec![0; CHUNK_BYTES],
         }
     }
 
@@ -56,36 +60,42 @@ impl<R: Read> TextDecoder<R> {
             self.compressed_bytes = std::mem::take(&mut head);
             while head.len() < 4 && self.read_bytes(&mut head)? {}
         }
-        let (encoding, bom_len) = Encoding::detect(&head);
-        self.has_bom = bom_len > 0;
-        match encoding {
-            Encoding::Utf8 => text.extend_from_slice(&head[bom_len..]),
-            Encoding::Utf16 { big_endian } => {
-                self.utf16.insert(Utf16Decoder::new(big_endian)).decode(&head[bom_len..], text)?;
-            }
+
+        let mark = Encoding::for_bom(&head);
+        if mark.is_none() && self.encoding.is_none() {
+            refuse_unmarked_utf16(&head)?;
+        }
+        let (encoding, mark_length) = mark.unwrap_or((self.encoding.unwrap_or(UTF_8), 0));
+        self.has_bom = mark.is_some();
+        if encoding == UTF_8 {
+            text.extend_from_slice(&head[mark_length..]);
+        } else {
+            let transcoder = self.transcoder.insert(Transcoder::new(encoding));
+            text.extend_from_slice(transcoder.decode(&head, false)?.as_bytes());
         }
         Ok(!head.is_empty())
     }
 
     /// Appends the next chunk to `text`. Returns `false` at the end of the input.
     pub(crate) fn read_chunk(&mut self, text: &mut Vec<u8>) -> io::Result<bool> {
-        if self.utf16.is_none() {
+        if self.transcoder.is_none() {
             return self.read_bytes(text);
         }
         let mut bytes = Vec::new();
         let has_more = self.read_bytes(&mut bytes)?;
-        if let Some(utf16) = &mut self.utf16 {
-            utf16.decode(&bytes, text)?;
-            if !has_more {
-                utf16.finish()?;
-            }
+        if let Some(transcoder) = &mut self.transcoder {
+            text.extend_from_slice(transcoder.decode(&bytes, !has_more)?.as_bytes());
         }
         Ok(has_more)
     }
 
     /// Returns whether the text equals the input byte for byte, apart from a byte order mark.
     pub(crate) fn is_plain(&self) -> bool {
-        self.decompressor.is_none() && self.utf16.is_none()
+        self.decompressor.is_none() && self.transcoder.is_none()
+    }
+
+    pub(crate) fn is_transcoded(&self) -> bool {
+        self.transcoder.is_some()
     }
 
     pub(crate) fn has_bom(&self) -> bool {

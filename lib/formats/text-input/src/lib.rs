@@ -1,7 +1,7 @@
 //! Normalizes a command's input to UTF-8 text or JSON lines.
 //!
-//! [`InputReader`] detects and decompresses gzip and zstd, converts UTF-16 to UTF-8, and drops a byte order
-//! mark. [`InputReader::records`] also rewrites JSON arrays and pretty-printed JSON to one record per line.
+//! [`InputReader`] detects and decompresses gzip and zstd, converts text with a byte order mark or a named
+//! encoding to UTF-8, and drops that mark. [`InputReader::records`] also rewrites JSON arrays and pretty-printed JSON to one record per line.
 //! For other formats it returns an error that names the [`ForeignFormat`] and how to convert it. Plain lines
 //! are read unchanged, directly into the caller's buffer.
 //!
@@ -29,11 +29,12 @@ use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+pub use encoding_rs::Encoding;
 use fault::{Fault, FaultKind, HintedError};
 use process::InterruptibleReader;
 
 use crate::decoder::TextDecoder;
-pub use crate::encoding::{Encoding, decode_text, decode_text_lossy};
+pub use crate::encoding::{decode_text, decode_text_lossy};
 pub use crate::foreign::{ForeignFormat, detect_compression};
 use crate::json_lines::{Layout, RecordCompactor};
 
@@ -49,9 +50,17 @@ pub enum Error {
     /// Decompression failed. Holds the compression format and the cause.
     #[error("damaged {0}: {1}")]
     Corrupt(&'static str, String),
-    /// The input looks like UTF-16 but has an unpaired surrogate.
-    #[error("neither UTF-8 nor UTF-16")]
-    InvalidUtf16,
+    /// The text has bytes that are not valid in its encoding.
+    #[error("line {line} is not {name}")]
+    Encoding {
+        /// The number of the line, from 1.
+        line: usize,
+        /// The name of the encoding.
+        name: &'static str,
+    },
+    /// The text has the zeros of UTF-16, but no byte order mark.
+    #[error("this is not UTF-8; it may be UTF-16 without a byte order mark")]
+    UnmarkedUtf16,
     /// The input is not plain JSON lines, so reading cannot resume from a byte offset.
     #[error("not plain JSON lines in UTF-8: positions in it cannot be resumed")]
     NotResumable,
@@ -70,6 +79,9 @@ impl Fault for Error {
     fn hint(&self) -> Option<String> {
         match self {
             Self::ForeignFormat(foreign) => Some(foreign.conversion_hint().to_owned()),
+            Self::Encoding { .. } | Self::UnmarkedUtf16 => {
+                Some("save it as UTF-8, or convert it: iconv -f ENCODING -t UTF-8 FILE".to_owned())
+            }
             Self::NotResumable => Some("convert it to plain lines with record-clean FILE".to_owned()),
             _ => None,
         }
@@ -142,6 +154,18 @@ impl<R: Read> InputReader<R> {
             line_bytes: 0,
             chunk: Vec::new(),
         }
+    }
+
+    /// Sets the encoding of a text without a byte order mark. Call it before the first read.
+    #[must_use]
+    pub fn with_encoding(mut self, encoding: Option<&'static Encoding>) -> Self {
+        self.decoder.encoding = encoding;
+        self
+    }
+
+    /// Returns whether the text that was read is in another encoding than UTF-8.
+    pub fn is_transcoded(&self) -> bool {
+        self.decoder.is_transcoded()
     }
 
     /// Returns the underlying reader.

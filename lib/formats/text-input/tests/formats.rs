@@ -59,7 +59,6 @@ fn yields_the_same_records_for_every_encoding_and_layout() {
         ("with a mark", [b"\xef\xbb\xbf", SAMPLE_JSON_LINES.as_bytes()].concat()),
         ("UTF-16", utf16(SAMPLE_JSON_LINES, b"\xff\xfe", u16::to_le_bytes)),
         ("UTF-16, the other way round", utf16(SAMPLE_JSON_LINES, b"\xfe\xff", u16::to_be_bytes)),
-        ("UTF-16 without a mark", utf16(SAMPLE_JSON_LINES, b"", u16::to_le_bytes)),
         ("gzip", gzip(SAMPLE_JSON_LINES.as_bytes())),
         (
             "gzip in two members, and zeros",

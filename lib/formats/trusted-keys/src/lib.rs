@@ -24,10 +24,10 @@ pub enum Error {
     Key(#[from] x509::Error),
     /// A line that limits keys is malformed. Ignoring it would trust them for everything.
     #[error("line {0}: expected `repositories:` and patterns such as registry.lan/shop/*, without a tag")]
-    Scope(usize),
+    Scope(usize, Option<&'static str>),
     /// A line that declares repositories unsigned is malformed.
     #[error("line {0}: expected `unsigned:` and patterns such as registry.lan/mirror/*, without a tag")]
-    Unsigned(usize),
+    Unsigned(usize, Option<&'static str>),
 }
 
 impl Fault for Error {
@@ -38,7 +38,7 @@ impl Fault for Error {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Key(error) => error.hint(),
-            Self::Scope(_) | Self::Unsigned(_) => None,
+            Self::Scope(_, hint) | Self::Unsigned(_, hint) => hint.map(str::to_owned),
         }
     }
 }
@@ -66,14 +66,17 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
             _ => ("", line),
         };
         is_in_block &= !line.contains("-----END ");
-        let is_scope = !is_in_block && rest.trim().to_ascii_lowercase().starts_with("repo");
+        let is_scope = !is_in_block && starts_with_keyword(rest, "repo");
         is_in_block |= rest.contains("-----BEGIN ") && !rest.contains("-----END ");
         if let Some((_, section)) = sections.last_mut() {
             section.extend([if is_scope { block_end } else { line }, "\n"]);
         }
         if is_scope {
-            sections
-                .push((parse_patterns(rest, "repositories").ok_or(Error::Scope(index + 1))?, String::new()));
+            sections.push((
+                parse_patterns(rest, "repositories")
+                    .ok_or(Error::Scope(index + 1, typography::hint(rest)))?,
+                String::new(),
+            ));
         }
     }
     if sections.len() == 1 {
@@ -95,23 +98,24 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
 pub fn is_declared_unsigned(content: &[u8], repository: &str) -> Result<bool, Error> {
     let mut is_declared = false;
     for (index, line) in to_text(content).lines().enumerate() {
-        if line.trim().to_ascii_lowercase().starts_with("unsigned:") {
-            let patterns = parse_patterns(line, "unsigned").ok_or(Error::Unsigned(index + 1))?;
+        if starts_with_keyword(line, "unsigned:") {
+            let patterns =
+                parse_patterns(line, "unsigned").ok_or(Error::Unsigned(index + 1, typography::hint(line)))?;
             is_declared |= patterns.iter().any(|pattern| values::wildcard::matches(pattern, repository));
         }
     }
     Ok(is_declared)
 }
 
-/// Drops a byte order mark and the zeros of UTF-16, and turns a no-break space into a space.
+/// A key may also be in DER, or between comments in any encoding.
 fn to_text(content: &[u8]) -> String {
-    let to_ascii = |byte: &u8| match byte {
-        1..=0x7f => Some(char::from(*byte)),
-        0xa0 => Some(' '),
-        _ => None,
-    };
-    let text: String = content.iter().filter_map(to_ascii).collect();
-    text.replace("\r\n", "\n").replace('\r', "\n")
+    text_input::decode_text_lossy(content).replace("\r\n", "\n").replace('\r', "\n")
+}
+
+/// Whether a line is meant to start with a keyword, also after a pasted quote or the byte order mark of a joined file.
+fn starts_with_keyword(line: &str, start: &str) -> bool {
+    let line = line.trim_start_matches(|c: char| c.is_whitespace() || !c.is_ascii());
+    line.replace('\0', "").to_ascii_lowercase().starts_with(start)
 }
 
 fn keys_of(content: &[u8], repositories: &[String]) -> Result<Vec<TrustedKey>, Error> {
@@ -121,13 +125,14 @@ fn keys_of(content: &[u8], repositories: &[String]) -> Result<Vec<TrustedKey>, E
 
 fn parse_patterns(line: &str, keyword: &str) -> Option<Vec<String>> {
     let (name, list) = line.split('#').next()?.split_once(':')?;
-    let words = list.split([' ', '\t', ',']).filter(|word| !word.is_empty());
+    let words = list.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty());
     let patterns: Vec<_> = words.map(|word| word.trim_matches(['"', '\'']).to_owned()).collect();
     let is_valid = |pattern: &String| {
         pattern == "*"
             || pattern.split_once('/').is_some_and(|(_, path)| !path.is_empty() && !path.contains([':', '@']))
+                && pattern.chars().all(|c| c.is_ascii_graphic())
     };
-    let is_known = name.trim().eq_ignore_ascii_case(keyword);
+    let is_known = name.trim_start_matches('\u{feff}').trim().eq_ignore_ascii_case(keyword);
     (is_known && !patterns.is_empty() && patterns.iter().all(is_valid)).then_some(patterns)
 }
 
@@ -175,8 +180,23 @@ mod tests {
         for line in
             ["repository: r.lan/a", "repositories r.lan/a", "repositories:", "repositories: r.lan/a:1"]
         {
-            assert!(matches!(parse(format!("{line}\n{KEY}").as_bytes()), Err(Error::Scope(1))), "{line}");
+            assert!(matches!(parse(format!("{line}\n{KEY}").as_bytes()), Err(Error::Scope(1, _))), "{line}");
         }
         assert!(parse(format!("{KEY}repositories: r.lan/a\n").as_bytes()).is_err());
+    }
+
+    #[test]
+    fn a_pasted_dash_or_quote_is_refused_and_widens_no_pattern() {
+        for line in ["repositories: r.lan/shop–*", "repositories: “r.lan/shop-*”", "“repositories”: r.lan/a"]
+        {
+            let error = parse(format!("{line}\n{KEY}").as_bytes()).unwrap_err();
+            assert!(matches!(error, Error::Scope(1, Some(_))), "{line}");
+        }
+        let windows_1252 = [b"repositories: r.lan/shop\x96*\n", KEY.as_bytes()].concat();
+        assert!(parse(&windows_1252).is_err());
+        assert!(is_declared_unsigned("unsigned: r.lan/shop–*".as_bytes(), "r.lan/shopping/api").is_err());
+
+        let joined = format!("\u{feff}repositories: r.lan/a\n{KEY}\u{feff}repositories: r.lan/b\n{KEY}");
+        assert_eq!(trust(joined.as_bytes(), "r.lan/a"), [true, false]);
     }
 }

@@ -71,11 +71,15 @@ pub struct Size {
 
 const SIZE_UNITS: [(&str, u64); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
+/// The units that are read, but not written. `KB` may mean 1,000 or 1,024 bytes, so it is none.
+const FURTHER_SIZE_UNITS: [(&str, u64); 5] =
+    [("TiB", 1 << 40), ("kB", 1000), ("MB", 1_000_000), ("GB", 1_000_000_000), ("TB", 1_000_000_000_000)];
+
 impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = parse_quantity(text, &SIZE_UNITS).filter(|bytes| *bytes <= 1 << 50);
+        let bytes = parse_bytes(text).filter(|bytes| *bytes <= 1 << 50);
         bytes
             .map(|bytes| Self { bytes })
             .ok_or_else(|| format!("`{}` is not a size such as 512B, 64KiB, 128MiB or 2GiB", excerpt(text)))
@@ -94,12 +98,16 @@ impl Serialize for Size {
     }
 }
 
-/// Parses an integer followed by one of `units`, and returns it in the base unit.
-fn parse_quantity(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let end = text.find(|c: char| !c.is_ascii_digit())?;
-    let (number, unit) = text.split_at(end);
-    let (_, factor) = units.iter().find(|(name, _)| *name == unit)?;
-    number.parse::<u64>().ok()?.checked_mul(*factor)
+/// Parses a number with a unit, such as `1.5GiB` or `10 GB`.
+fn parse_bytes(text: &str) -> Option<u64> {
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+    let (_, factor) =
+        SIZE_UNITS.iter().chain(&FURTHER_SIZE_UNITS).find(|(name, _)| *name == unit.trim_start())?;
+
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    (digits.checked_mul(u128::from(*factor))? / divisor).try_into().ok()
 }
 
 /// Writes `value` in the largest unit that divides it evenly, or `zero` if it is 0.
@@ -134,10 +142,13 @@ mod tests {
     }
 
     #[test]
-    fn sizes_require_binary_units() {
+    fn sizes_require_a_unit() {
         assert_eq!("128MiB".parse::<Size>().unwrap().bytes, 128 << 20);
         assert_eq!("2048KiB".parse::<Size>().unwrap().to_string(), "2MiB");
-        for invalid_size in ["128MB", "128", "1.5GiB", "9999999GiB"] {
+        for (text, bytes) in [("1TiB", 1 << 40), ("10 GB", 10_000_000_000), ("1.5GiB", 3 << 29)] {
+            assert_eq!(text.parse(), Ok(Size { bytes }));
+        }
+        for invalid_size in ["128KB", "128", "1,5GiB", "1.2.3GiB", "GiB", "9999999GiB"] {
             assert!(invalid_size.parse::<Size>().is_err(), "{invalid_size}");
         }
     }

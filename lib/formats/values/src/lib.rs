@@ -18,19 +18,14 @@
 //! ```
 
 mod address;
+mod duration;
 pub mod number;
 pub mod time;
 pub mod wildcard;
 
-use std::time::Duration;
-
 pub use address::{Address, AddressError};
+pub use duration::{format_duration, parse_duration};
 pub use number::Decimal;
-
-/// Parses a duration such as `250ms`, `90s`, `2h 30m`, `1.5h` or `7 days`.
-pub fn parse_duration(text: &str) -> Option<Duration> {
-    humantime::parse_duration(text).ok()
-}
 
 /// Parses a boolean as users, databases and spreadsheets write it, such as `yes`, `t`, `off` or `1.0`.
 /// Ignores case.

@@ -230,6 +230,20 @@ pub fn write_rfc3339(time_us: i64, out: &mut String) {
     out.push('Z');
 }
 
+/// Formats a time as RFC 3339 in UTC, to the second.
+pub fn format_seconds(time: SystemTime) -> String {
+    let seconds = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    let mut text = String::new();
+    write_rfc3339(i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1_000_000), &mut text);
+    text
+}
+
+/// Formats a time as RFC 3339 in UTC, always with milliseconds, so that the texts sort as the times do.
+pub fn format_millis(time: SystemTime) -> impl std::fmt::Display {
+    let millis = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().subsec_millis();
+    format!("{}.{millis:03}Z", format_seconds(time).trim_end_matches('Z'))
+}
+
 fn days_in_month(year: i64, month: i64) -> Option<i64> {
     let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
     match month {

@@ -10,7 +10,7 @@
 //! let tree = yaml::parse("{id: CVE-2023-0464, reason: we verify no policies, expires: \"2026-09-30\"}")?;
 //! let problems = Problems::default();
 //! let waiver = vex::Waiver::read(&Field::root(&tree, &problems)).unwrap();
-//! assert_eq!(waiver.expires_at.to_string(), "2026-10-01T00:00:00Z");
+//! assert_eq!(waiver.expiry(), "2026-10-01T00:00:00Z");
 //! # Ok::<(), Vec<yaml::Problem>>(())
 //! ```
 

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
 
-use humantime::Timestamp;
 use image_records::Vulnerability;
 use yaml::Field;
 
@@ -22,7 +21,7 @@ pub struct Waiver {
     /// The reason that the vulnerability is accepted.
     pub reason: String,
     /// The first instant at which the waiver is expired.
-    pub expires_at: Timestamp,
+    pub expires_at: SystemTime,
 }
 
 impl Waiver {
@@ -41,20 +40,25 @@ impl Waiver {
         });
         let expires_at = keys.required("expires", |field| {
             let date_text = field.text()?;
-            let day = format!("{date_text}T00:00:00Z").parse::<Timestamp>().ok();
+            let day = values::time::parse_system_time(&format!("{date_text}T00:00:00Z"));
             if day.is_none() {
                 field.report_with_hint(format!("`{date_text}` is not a date"), "use YEAR-MONTH-DAY");
             }
-            let end = SystemTime::from(day?) + DAY;
-            Some(Timestamp::from(end.min(SystemTime::UNIX_EPOCH + MAX_TIMESTAMP)))
+            let end = day? + DAY;
+            Some(end.min(SystemTime::UNIX_EPOCH + MAX_TIMESTAMP))
         });
         keys.finish();
         Some(Self { id: id?, package, reason: reason?, expires_at: expires_at? })
     }
 
+    /// Returns `expires_at` in RFC 3339.
+    pub fn expiry(&self) -> String {
+        values::time::format_seconds(self.expires_at)
+    }
+
     /// Returns whether the waiver has not expired at `now`.
     pub fn is_active(&self, now: SystemTime) -> bool {
-        SystemTime::from(self.expires_at) > now
+        self.expires_at > now
     }
 }
 
@@ -73,7 +77,7 @@ impl Waivers {
         let ids = [&finding.finding.check].into_iter().chain(&finding.aliases);
         let keys = ids.flat_map(|id| packages.map(|package| (id.to_ascii_lowercase(), package.cloned())));
         let matching_waivers = keys.filter_map(|key| self.latest_waivers.get(&key));
-        matching_waivers.max_by_key(|waiver| SystemTime::from(waiver.expires_at))
+        matching_waivers.max_by_key(|waiver| waiver.expires_at)
     }
 }
 
@@ -83,7 +87,7 @@ impl FromIterator<Waiver> for Waivers {
         for waiver in waivers {
             let entry = latest_waivers.entry((waiver.id.to_ascii_lowercase(), waiver.package.clone()));
             let stored_waiver = entry.or_insert_with(|| waiver.clone());
-            if SystemTime::from(waiver.expires_at) >= SystemTime::from(stored_waiver.expires_at) {
+            if waiver.expires_at >= stored_waiver.expires_at {
                 *stored_waiver = waiver;
             }
         }
@@ -102,7 +106,7 @@ mod tests {
         let tree = yaml::parse("{id: CVE-1, reason: not called, expires: \"9999-12-31\"}").unwrap();
         let problems = Problems::default();
         let waiver = Waiver::read(&Field::root(&tree, &problems)).unwrap();
-        assert_eq!(waiver.expires_at.to_string(), "9999-12-31T23:59:59Z");
+        assert_eq!(waiver.expiry(), "9999-12-31T23:59:59Z");
     }
 
     #[test]

@@ -196,7 +196,7 @@ fn format_serial(number: &[u8]) -> String {
     } else {
         number
     };
-    digits.iter().map(|byte| format!("{byte:02x}")).collect()
+    data_encoding::HEXLOWER.encode(digits)
 }
 
 #[cfg(test)]

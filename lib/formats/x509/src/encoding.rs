@@ -27,8 +27,10 @@ pub fn blocks(content: &[u8]) -> Vec<Block> {
         found.push(Block { label: String::new(), der: encoded.to_vec() });
         rest = &rest[encoded.len()..];
     }
-    let text = ascii_text(rest);
-    if text.contains("-----BEGIN ") {
+    let text = text_input::decode_text_lossy(rest);
+    if has_blocks_in_another_encoding(rest, &text) {
+        found.push(Block { label: "CERTIFICATE".to_owned(), der: Vec::new() });
+    } else if text.contains("-----BEGIN ") {
         found.extend(text.split("-----BEGIN ").skip(1).filter_map(parse_pem_block));
     } else if let Some(decoded) = decode_base64(&text).filter(|decoded| !decoded.is_empty()) {
         found.extend(blocks(&decoded));
@@ -36,15 +38,16 @@ pub fn blocks(content: &[u8]) -> Vec<Block> {
     found
 }
 
+/// Whether files in UTF-8 and UTF-16 were joined, so that `text` lacks the blocks of one.
+fn has_blocks_in_another_encoding(content: &[u8], text: &str) -> bool {
+    let without_zeros = String::from_utf8_lossy(content).replace('\0', "");
+    without_zeros.matches("-----BEGIN ").count() > text.matches("-----BEGIN ").count()
+}
+
 /// Encodes one object as PEM that every parser reads.
 pub(crate) fn pem_block(label: &str, der: &[u8]) -> String {
     let lines: String = der.chunks(48).map(|chunk| BASE64.encode(chunk) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
-}
-
-/// Keeps the ASCII characters, which drops a byte order mark, no-break spaces and the zeros of UTF-16.
-pub(crate) fn ascii_text(content: &[u8]) -> String {
-    content.iter().filter(|byte| matches!(byte, 1..=0x7f)).map(|&byte| char::from(byte)).collect()
 }
 
 /// Parses the text that follows `-----BEGIN `.
@@ -57,7 +60,7 @@ fn parse_pem_block(text: &str) -> Option<Block> {
 /// Decodes base64 with white space, or with line ends escaped as in a JSON string.
 fn decode_base64(text: &str) -> Option<Vec<u8>> {
     let mut text = text.replace("\\n", "").replace("\\r", "");
-    text.retain(|c| !c.is_ascii_whitespace());
+    text.retain(|c| !c.is_whitespace());
     BASE64_NOPAD.decode(text.trim_end_matches('=').as_bytes()).ok()
 }
 

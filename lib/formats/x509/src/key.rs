@@ -25,7 +25,9 @@ impl PrivateKey {
             Ok(key)
         } else if let Some(error) = encoding::keystore_error(content, &blocks) {
             Err(error)
-        } else if blocks.iter().any(is_encrypted_key) || encoding::ascii_text(content).contains("ENCRYPTED") {
+        } else if blocks.iter().any(is_encrypted_key)
+            || text_input::decode_text_lossy(content).contains("ENCRYPTED")
+        {
             Err(Error::EncryptedKey)
         } else {
             Err(Error::NoPrivateKey)

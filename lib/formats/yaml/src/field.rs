@@ -260,20 +260,25 @@ impl<'a> MappingReader<'a> {
         self.get(key).and_then(|field| read(&field))
     }
 
-    /// Reads an optional key that may also be written as `alias`. Giving both is a problem.
+    /// Reads an optional key that stored documents may have under its former name. Giving both is a problem.
     pub fn optional_with_alias<T>(
         &mut self,
         key: &'static str,
         alias: &'static str,
         read: impl FnOnce(&Field<'a>) -> Option<T>,
     ) -> Option<T> {
-        match (self.get(key), self.get(alias)) {
+        match (self.get(key), self.former(alias)) {
             (Some(field), Some(duplicate)) => {
                 duplicate.report(format!("is an alias of `{key}`: give only one of them"));
                 read(&field)
             }
             (field, aliased) => read(&field.or(aliased)?),
         }
+    }
+
+    /// Returns a key that only stored documents have. It is never suggested.
+    pub fn former(&mut self, key: &'static str) -> Option<Field<'a>> {
+        if self.entries.iter().any(|entry| entry.key == key) { self.get(key) } else { None }
     }
 
     /// Reads a required key with `read`. Reports a problem if it is absent or null.

@@ -36,7 +36,7 @@ pub fn parse_with_limit(text: &str, max_bytes: u64) -> Result<Node, Vec<Problem>
         let position = (line_at(&tree.line_starts, second.start), 1);
         Some(problem(position, "", "a second document begins here".to_owned(), Some(hint)))
     } else {
-        syntax_problem(&tree)
+        explained_syntax_problem(&tree, text)
     };
     let root = finish(root, problems, last_problem)?;
     root.ok_or_else(|| vec![problem((1, 1), "", "the document is empty".to_owned(), None)])
@@ -54,7 +54,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
     let problems = Problems::default();
     let roots = tree.documents.iter().map(|document| convert(&document.root, "", &problems));
     let roots = roots.filter(|root| root.value != Value::Null).collect();
-    finish(roots, problems, syntax_problem(&tree))
+    finish(roots, problems, explained_syntax_problem(&tree, text))
 }
 
 /// Returns the value if there is no problem. `last` is the problem that ended the reading.
@@ -77,6 +77,8 @@ fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
     if node.tag.is_some() {
         report(node, path, "tags (!) are not supported", Some("quote the text if it begins with `!`"));
     }
+    refuse_pasted(node, path, problems);
+
     let value = match &node.value {
         yaml_tree::Value::Scalar(text, yaml_tree::Style::Plain) => scalar::resolve_plain(text),
         yaml_tree::Value::Scalar(text, _) => Value::Text(text.clone()),
@@ -93,6 +95,7 @@ fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
                     continue;
                 };
                 let child_path = join_path(path, name);
+                refuse_pasted(key, &child_path, problems);
                 let node = convert(value, &child_path, problems);
                 if !seen_keys.insert(name) {
                     report(key, &child_path, "the key occurs twice", Some("keep one of the two"));
@@ -104,6 +107,24 @@ fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
     };
     let boolean_spelling = scalar::BOOLEANS.into_iter().find(|word| node.plain_text() == Some(word));
     Node { line: node.line, column: node.column, value, boolean_spelling }
+}
+
+/// A value in typographic quotes is valid YAML, but keeps those quotes, and so never matches anything.
+fn refuse_pasted(node: &yaml_tree::Node, path: &str, problems: &Problems) {
+    let Some(text) = node.plain_text().filter(|text| typography::is_pasted_value(text)) else { return };
+    let message = typography::hint(text).unwrap_or_default().to_owned();
+    let hint = "type it again; if the character is part of the text, put the text in \"straight\" quotes";
+    problems.push(problem((node.line, node.column), path, message, Some(hint)));
+}
+
+/// Returns the syntax error, with a hint if its line or the one before has pasted characters.
+fn explained_syntax_problem(tree: &Tree, text: &str) -> Option<Problem> {
+    let mut problem = syntax_problem(tree)?;
+    let mut lines = text.lines().skip((problem.line as usize).saturating_sub(2)).take(2);
+    if problem.hint.is_none() {
+        problem.hint = lines.find_map(typography::hint).map(str::to_owned);
+    }
+    Some(problem)
 }
 
 /// Returns the error of a tree, with the path of the value that was being read.
@@ -248,5 +269,18 @@ mod tests {
             53
         );
         assert_eq!(parse_all("a: \"\\ud83d\\ude80\"\n---\nb: 1\n").unwrap()[0].value.to_json()["a"], "🚀");
+    }
+
+    #[test]
+    fn refuses_pasted_syntax_but_not_quoted_text() {
+        for text in
+            ["kind: [“test”]", "“kind”: a", "kinds:\n  – a", "a:\n\u{a0}\u{a0}b: 1", "kind: [a,\u{a0}b]"]
+        {
+            assert!(parse(text).is_err(), "{text}");
+        }
+        assert_eq!(
+            parse("a: \"“x”\"\nb: Ada’s").unwrap().value.to_json().to_string(),
+            r#"{"a":"“x”","b":"Ada’s"}"#
+        );
     }
 }

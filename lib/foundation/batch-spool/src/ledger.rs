@@ -1,8 +1,6 @@
 //! The ledger: the part of the state file that tracks batches, next to the source's own position.
 
-use std::collections::hash_map::RandomState;
 use std::fs;
-use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -74,7 +72,7 @@ impl Ledger {
     pub(crate) fn open(state_path: &Path, command_count: usize) -> Result<Self> {
         let mut ledger = read_ledger(state_path)?.unwrap_or_else(|| Self {
             version: LEDGER_VERSION,
-            stream: format!("{:016x}", RandomState::new().build_hasher().finish()),
+            stream: format!("{:016x}", getrandom::u64().expect("the system has random numbers")),
             next_number: 1,
             first_unacked: Vec::new(),
             last_reached: Vec::new(),

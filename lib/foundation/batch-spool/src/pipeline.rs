@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn splits_at_the_last_top_level_pipe() {
         for (text, upstream, last) in [
-            ("lake-sink --url file:lake", None, "lake-sink --url file:lake"),
+            ("lake-sink --lake file:lake", None, "lake-sink --lake file:lake"),
             ("a | b 'x | y' | c", Some("a | b 'x | y'"), "c"),
             (r#"jq -c ".a | .b" | c"#, Some(r#"jq -c ".a | .b""#), "c"),
             (r#"a "$(b "c | d")" | e"#, Some(r#"a "$(b "c | d")""#), "e"),
@@ -226,6 +226,6 @@ mod tests {
     fn name_omits_arguments_and_variable_assignments() {
         let name = |text: &str| text.parse::<Pipeline>().unwrap().name().to_owned();
         assert_eq!(name("a | TOKEN=x curl -H secret"), "curl");
-        assert_eq!(name("( lake-sink --url x )"), "lake-sink");
+        assert_eq!(name("( lake-sink --lake x )"), "lake-sink");
     }
 }

@@ -1,13 +1,11 @@
 //! Replacing and removing files so that a crash leaves the old or the new one.
 
-use std::collections::hash_map::RandomState;
-use std::fs::{self, File, OpenOptions, Permissions};
-use std::hash::{BuildHasher, Hasher};
+use std::fs::{self, File, OpenOptions};
 use std::io::Write;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use crate::{PathContext, Result};
+use crate::{AtomicFile, PathContext, Result};
 
 /// The permission bits and owner of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,17 +67,10 @@ pub fn replace_with(
             .and_then(|mut file| file.write_all(content))
             .with_path(path);
     }
-    let temporary_path = temp_path(path);
-    let write_result = write_new_file(&temporary_path, content, attributes, durability)
-        .and_then(|()| fs::rename(&temporary_path, path).with_path(path))
-        .and_then(|()| match durability {
-            Durability::PowerLoss => sync_directory(path),
-            Durability::ProcessCrash => Ok(()),
-        });
-    if write_result.is_err() {
-        let _ = fs::remove_file(&temporary_path);
-    }
-    write_result
+
+    let mut file = AtomicFile::create_at(temp_path(path), path, attributes)?;
+    file.write_all(content).with_path(path)?;
+    file.commit_with(durability)
 }
 
 /// Whether the path is a device or pipe, such as `/dev/stdout`, which must be written to and never replaced.
@@ -125,31 +116,11 @@ pub fn sync_directory(path: &Path) -> Result<()> {
     File::open(&directory).and_then(|d| d.sync_all()).with_path(&directory)
 }
 
-fn write_new_file(
-    path: &Path,
-    content: &[u8],
-    attributes: &Attributes,
-    durability: Durability,
-) -> Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).with_path(path)?;
-    // Set the owner before the mode: changing the owner clears the set-ID bits.
-    if let Some((uid, gid)) = attributes.owner {
-        fchown(&file, Some(uid), Some(gid)).with_path(path)?;
-    }
-    file.set_permissions(Permissions::from_mode(attributes.mode)).with_path(path)?;
-    file.write_all(content).with_path(path)?;
-    match durability {
-        Durability::PowerLoss => file.sync_all().with_path(path),
-        Durability::ProcessCrash => Ok(()),
-    }
-}
-
 /// Returns a unique temporary name in the same directory, which globs such as `*.cfg` do not match. The
 /// process ID alone is not unique: in a container every run may have the same one.
 pub(crate) fn temp_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // `RandomState` has random keys, so even the hash of no input is random.
-    let random_suffix = RandomState::new().build_hasher().finish();
+    let random_suffix = getrandom::u64().unwrap_or_default();
     parent_dir(path).join(format!(".{name}.{}-{random_suffix:x}.tmp", std::process::id()))
 }
 

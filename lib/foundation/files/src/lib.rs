@@ -4,7 +4,8 @@
 //! directory. After a crash at any moment, either the old or the new file exists, complete. [`AtomicFile`]
 //! does the same for content that is too large for memory.
 //!
-//! [`Lock`] keeps two runs apart. [`read`] rejects a file that is larger than expected, and
+//! [`Lock`] keeps two runs apart, and [`EditLock`] two edits of a file.
+//! [`read`] rejects a file that is larger than expected, and
 //! [`read_versioned`] one that a newer release has written. [`resolve_in_root`] resolves a path inside a root
 //! directory without leaving it.
 //!
@@ -24,7 +25,7 @@ mod versioned;
 
 pub use atomic::{Attributes, Durability, remove, replace, replace_link, replace_with, sync_directory};
 pub use atomic_file::AtomicFile;
-pub use lock::Lock;
+pub use lock::{EditLock, Lock};
 pub use quarantine::{expired_quarantine, quarantine};
 pub use root::{resolve_in_root, resolve_in_root_no_follow};
 pub use versioned::{MAX_STATE_BYTES, read_versioned, unsupported_version, write_state, write_state_json};
@@ -142,7 +143,7 @@ pub fn read(path: &Path, limit_bytes: u64) -> Result<Vec<u8>> {
 
 /// The SHA-256 of `content` in lower-case hex.
 pub fn sha256_hex(content: &[u8]) -> String {
-    encode_hex(&Sha256::digest(content))
+    data_encoding::HEXLOWER.encode(&Sha256::digest(content))
 }
 
 /// Returns the SHA-256 of a stream of any length, in lower-case hex.
@@ -153,16 +154,8 @@ pub fn sha256_hex_reader(mut input: impl Read) -> io::Result<String> {
     let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
     loop {
         match input.read(&mut buffer)? {
-            0 => return Ok(encode_hex(&hasher.finalize())),
+            0 => return Ok(data_encoding::HEXLOWER.encode(&hasher.finalize())),
             count => hasher.update(&buffer[..count]),
         }
     }
-}
-
-fn encode_hex(digest: &[u8]) -> String {
-    use std::fmt::Write;
-    digest.iter().fold(String::with_capacity(64), |mut hex, byte| {
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    })
 }

@@ -1,5 +1,6 @@
 //! Exclusive file locks (`flock`) between processes.
 
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -62,6 +63,34 @@ impl Lock {
             Err((_, Errno::EWOULDBLOCK)) => Err(Error::Locked { path: path.to_owned() }),
             Err((_, errno)) => Err(errno).with_path(path),
         }
+    }
+}
+
+/// The locks that keep other runs from editing some files. Dropping it releases them.
+#[derive(Debug, Default)]
+pub struct EditLock {
+    _directories: Vec<File>,
+}
+
+impl EditLock {
+    /// Waits until no other run is editing a file in the directories of these. Read them only afterwards.
+    ///
+    /// The directories are locked, since an edit replaces its file. A missing file is passed over.
+    ///
+    /// # Errors
+    /// Fails if a directory cannot be opened or locked.
+    pub fn acquire(paths: &[impl AsRef<Path>]) -> Result<Self> {
+        let files = paths.iter().filter_map(|path| path.as_ref().canonicalize().ok());
+        // All runs lock in the same order.
+        let paths: BTreeSet<_> = files.filter_map(|file| file.parent().map(Path::to_owned)).collect();
+
+        let mut directories = Vec::new();
+        for path in paths {
+            let directory = File::open(&path).with_path(&path)?;
+            directory.lock().with_path(&path)?;
+            directories.push(directory);
+        }
+        Ok(Self { _directories: directories })
     }
 }
 

@@ -1,7 +1,5 @@
 //! Exponential backoff with jitter.
 
-use std::collections::hash_map::RandomState;
-use std::hash::BuildHasher;
 use std::time::Duration;
 
 /// Returns the delay after the try number `attempt`, counted from 1. The nominal delay is `initial` doubled
@@ -9,9 +7,8 @@ use std::time::Duration;
 /// failed together do not retry together.
 pub fn backoff_delay(initial: Duration, max: Duration, attempt: u32) -> Duration {
     let nominal_delay = initial.saturating_mul(2_u32.saturating_pow(attempt.saturating_sub(1))).min(max);
-    // `RandomState` has random keys, which makes the hash random.
-    let jitter_permille = RandomState::new().hash_one(attempt) % 1_000;
-    nominal_delay.mul_f64(0.5 + f64::from(u16::try_from(jitter_permille).unwrap_or(0)) / 2_000.0)
+    let jitter_permille = getrandom::u32().unwrap_or_default() % 1_000;
+    nominal_delay.mul_f64(0.5 + f64::from(jitter_permille) / 2_000.0)
 }
 
 #[cfg(test)]

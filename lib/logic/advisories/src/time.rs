@@ -21,7 +21,7 @@ pub fn normalize_timestamp(timestamp: &str) -> Option<String> {
 
 pub(crate) fn format_rfc3339(seconds: u64) -> Option<String> {
     let time = to_system_time(seconds)?;
-    Some(humantime::format_rfc3339_seconds(time).to_string())
+    Some(values::time::format_seconds(time))
 }
 
 /// Converts a stored timestamp; `None` if it is unknown or after the year 9999.

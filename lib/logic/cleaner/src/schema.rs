@@ -68,9 +68,7 @@ impl Schema {
 fn read_json(file: &Path) -> fault::Result<Value> {
     let context = format!("reading {}", file.display());
     let bytes = files::read(file, MAX_SCHEMA_BYTES).context(&context)?;
-    let Some(text) = text_input::decode_text(&bytes) else {
-        return Err(Error::invalid(context, "not text").hint("iconv -f WINDOWS-1252 -t UTF-8 FILE"));
-    };
+    let text = text_input::decode_text(&bytes).context(&context)?;
     if text.trim().is_empty() {
         return Err(Error::invalid(context, "it is empty"));
     }

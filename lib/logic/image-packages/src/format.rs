@@ -5,7 +5,6 @@
 )]
 
 use std::borrow::Cow;
-use std::io::Read;
 
 use image_records::{PackageType, UnreadableFile};
 
@@ -296,14 +295,11 @@ impl Format {
 
 /// Converts text that starts with a byte order mark to plain UTF-8.
 fn decode_bom(content: &[u8]) -> Cow<'_, [u8]> {
-    let boms = [&b"\xef\xbb\xbf"[..], b"\xff\xfe", b"\xfe\xff"];
-    let mut utf8_bytes = Vec::new();
-    if boms.iter().any(|bom| content.starts_with(bom))
-        && text_input::InputReader::text(content).read_to_end(&mut utf8_bytes).is_ok()
-    {
-        return Cow::Owned(utf8_bytes);
+    if text_input::Encoding::for_bom(content).is_some() {
+        Cow::Owned(text_input::decode_text_lossy(content).into_owned().into_bytes())
+    } else {
+        Cow::Borrowed(content)
     }
-    Cow::Borrowed(content)
 }
 
 /// Whether a name or version contains a template placeholder.

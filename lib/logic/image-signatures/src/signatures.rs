@@ -202,7 +202,7 @@ impl<'a> Signatures<'a> {
             let previous_manifest = self.read_manifest(&signature_tag(self.digest))?;
             let mut layers = Vec::new();
             // The first signature dates the build. A later one, as for a new key, must not make it the newest.
-            let mut signed_at = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+            let mut signed_at = values::time::format_millis(SystemTime::now()).to_string();
             if let Some((descriptor, manifest)) = &previous_manifest {
                 if self.is_signed(manifest, &key.public())? {
                     if manifest.subject.is_some() {

@@ -127,7 +127,7 @@ impl Credentials {
 }
 
 fn rfc3339(time: SystemTime) -> String {
-    humantime::format_rfc3339_seconds(time).to_string()
+    values::time::format_seconds(time)
 }
 
 /// Validates a CA pin: `sha256:` and 64 lower-case hex digits.

@@ -12,7 +12,6 @@ use std::fmt;
 
 use data_encoding::BASE64;
 use platform::{Encryption, EncryptionProvider};
-use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 
 use crate::error::invalid;
@@ -38,7 +37,7 @@ impl Provider {
     fn generate(settings: Option<Encryption>) -> Result<Self> {
         let Some(settings) = settings else { return Ok(Self::Identity) };
         let mut secret = [0; KEY_BYTES];
-        SystemRandom::new().fill(&mut secret).map_err(|_| Error::Random)?;
+        getrandom::fill(&mut secret).map_err(|_| Error::Random)?;
         Ok(Self::Key { cipher: settings.provider, name: key_name(settings), secret: BASE64.encode(&secret) })
     }
 

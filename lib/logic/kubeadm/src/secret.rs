@@ -5,7 +5,6 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use data_encoding::HEXLOWER;
-use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::error::invalid;
 use crate::{Error, Result, yaml_writer};
@@ -67,11 +66,10 @@ impl fmt::Debug for Token {
 /// Generates a string of uniformly distributed characters from `[a-z0-9]`.
 fn random_alphanumeric(length: usize) -> Result<String> {
     const ALPHABET: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
-    let random = SystemRandom::new();
     let mut random_text = String::with_capacity(length);
     while random_text.len() < length {
         let mut random_bytes = [0; 32];
-        random.fill(&mut random_bytes).map_err(|_| Error::Random)?;
+        getrandom::fill(&mut random_bytes).map_err(|_| Error::Random)?;
         // Reject bytes from 252, the largest multiple of 36 below 256, to avoid modulo bias.
         let unbiased_chars = random_bytes
             .iter()
@@ -93,7 +91,7 @@ impl CertificateKey {
     /// Fails if the system's random number generator fails.
     pub fn generate() -> Result<Self> {
         let mut key_bytes = [0; 32];
-        SystemRandom::new().fill(&mut key_bytes).map_err(|_| Error::Random)?;
+        getrandom::fill(&mut key_bytes).map_err(|_| Error::Random)?;
         Ok(Self(HEXLOWER.encode(&key_bytes)))
     }
 
@@ -133,7 +131,7 @@ pub fn token_secret_manifest(token: &Token, expires: Option<SystemTime>) -> Stri
         "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token",
     });
     if let Some(expires) = expires {
-        secret_data["expiration"] = humantime::format_rfc3339_seconds(expires).to_string().into();
+        secret_data["expiration"] = values::time::format_seconds(expires).into();
     }
     yaml_writer::to_yaml(&serde_json::json!({
         "apiVersion": "v1",

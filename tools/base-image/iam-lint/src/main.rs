@@ -129,13 +129,13 @@ struct Args {
     #[arg(long, value_name = "KIND", default_value = "managed")]
     kind: PolicyKindArg,
     /// List who may do this, such as 'imagebuilder:*', instead of findings
-    #[arg(long, visible_alias = "who", value_name = "ACTION")]
+    #[arg(long, value_name = "ACTION")]
     who_can: Option<String>,
     /// `CloudTrail` events, as files or folders, to find unused actions
-    #[arg(long, visible_alias = "used", value_name = "EVENTS")]
+    #[arg(long, value_name = "EVENTS")]
     cloudtrail: Vec<PathBuf>,
     /// Use only events of this role or user, by name or ARN
-    #[arg(long, visible_alias = "by", value_name = "NAME", requires = "cloudtrail")]
+    #[arg(long, value_name = "NAME", requires = "cloudtrail")]
     principal: Option<String>,
     /// Print smaller policies that allow only the used actions
     #[arg(long, requires = "cloudtrail")]

@@ -96,8 +96,8 @@
 //! (`password` or `authenticate`), `sources` or `release`. Compare the
 //! value with `is`, `min`, `max` or `without`. `set` is the value that os-harden writes, `default` the value
 //! if nothing sets it. With `warn_only: true` the rule only warns; with `remediate: false` os-harden does not
-//! fix it, and with `remediate_unless` not on a system that has one of these paths. `advice`, `mend` and
-//! `mend_unless` are aliases of these three keys. In the paths of `file` and `content`, `~/` is the home
+//! fix it, and with `remediate_unless` not on a system that has one of these paths.
+//! In the paths of `file` and `content`, `~/` is the home
 //! directory of each user with a shell, except root.
 //!
 //! # Exit status

@@ -25,8 +25,8 @@
 //! - `schedule`: `cron(…)`, `rate(…)` or `at(…)`, in UTC, at most every 30 minutes. A rate is less than 31
 //!   days [default: once]
 //! - `now`: also run at once; use `false` to run only on a `cron` schedule [default: true]
-//! - `max_concurrency` (or `at_once`): number or percentage of machines to run on at a time [default: 100%]
-//! - `max_errors` (or `errors`): number or percentage of machines that may fail before no more are started
+//! - `max_concurrency`: number or percentage of machines to run on at a time [default: 100%]
+//! - `max_errors`: number or percentage of machines that may fail before no more are started
 //! - `severity`: severity of a machine that does not comply: critical, high, medium, low
 //! - `output`: where to store the script's output, such as `s3://logs/hardening`
 //! - `timeout`: time limit on each machine [default: 1h]

@@ -106,8 +106,8 @@ impl<'a> Fetcher<'a> {
         if !self.uses_documents_proxy {
             return self.options.proxy.clone();
         }
-        let authority = url.split('/').nth(2).unwrap_or_default();
-        let host = values::Address::split(authority).map_or(authority, |(host, _)| host);
+        let url = url::Url::parse(url).ok();
+        let host = url.as_ref().and_then(url::Url::host_str).unwrap_or_default();
         self.platform
             .proxy_for(host)
             .and_then(|proxy| proxy.parse().ok())

@@ -13,7 +13,7 @@ pub(crate) const MINUTES_PER_DAY: u64 = 24 * 60;
 #[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub(crate) struct Options {
-    #[arg(long = "plan")]
+    #[arg(skip)]
     pub(crate) is_plan: bool,
     #[arg(long)]
     platform: Vec<String>,
@@ -102,7 +102,7 @@ impl Options {
         if let Some(verb) = self.operands.first().filter(|first| ["plan", "apply"].contains(&first.as_str()))
             && (self.operands.len() > 1 || !self.platform.is_empty() || !Path::new(verb).is_file())
         {
-            self.is_plan |= self.operands.remove(0) == "plan";
+            self.is_plan = self.operands.remove(0) == "plan";
         }
         let is_changing = !["cluster-backup", "cluster-bundle", "cluster-kubeconfig"].contains(&flow);
         let default = std::env::var_os("BAREPLANE_PLATFORM").filter(|path| !path.is_empty());
@@ -111,8 +111,7 @@ impl Options {
             ([], Some(file)) => file.into(),
             // A bare name, as someone types it to see the help, must not change a cluster.
             ([], None)
-                if Path::new(cli::default_platform()).is_file()
-                    && (operand_count > 0 || self.is_plan || !is_changing) =>
+                if Path::new(cli::default_platform()).is_file() && (operand_count > 0 || !is_changing) =>
             {
                 cli::default_platform().into()
             }

@@ -72,7 +72,7 @@
 //! # Files
 //!
 //! Backups contain all Secrets of the cluster, so only their owner can read them.
-//! While `save` runs, `DIR/NAME` is called `DIR/.NAME.etcd-check`. If it is killed,
+//! While `save` runs, `DIR/NAME` is called `DIR/.NAME.*.draft`. If it is killed,
 //! the next run removes that file.
 //!
 //! An archive is a tar file. After `tar -xf`, `sha256sum -c SHA256SUMS` checks it:
@@ -125,7 +125,7 @@
 //! last two, clients keep cached objects that no longer exist.
 
 // `connect` turns the options into a `Connector`, with which `survey` queries all members. `record` prints
-// the resulting `Survey`, and `checks` evaluates it. `save` streams a snapshot into a `StagedFile`, for
+// the resulting `Survey`, and `checks` evaluates it. `save` streams a snapshot into an `AtomicFile`, for
 // `backup` with the files of `control_plane`. `verify` and `prune` work on backup files only.
 mod applied;
 mod checks;
@@ -135,7 +135,6 @@ mod control_plane;
 mod prune;
 mod record;
 mod save;
-mod staged_file;
 mod survey;
 mod verify;
 

@@ -14,7 +14,6 @@ use process::StopSignal;
 use crate::cluster::BackupOrigin;
 use crate::connect::Connector;
 use crate::control_plane::ControlPlane;
-use crate::staged_file::StagedFile;
 use crate::survey::Survey;
 use crate::{checks, verify};
 
@@ -59,8 +58,13 @@ pub(crate) fn save(
     let mut snapshot = client.snapshot(deadline).context(context())?;
     // Catch signals only from here on. Until the member responds, there is no file to clean up.
     let stop_signal = StopSignal::on_signals().unavailable("catching signals")?;
-    let staged_file = StagedFile::create(target)?;
+
     let writing = || format!("writing {}", target.display());
+    if target.is_dir() || target.file_name().is_none() {
+        return Err(Error::invalid(writing(), "is a directory"));
+    }
+    let staged_file =
+        files::AtomicFile::create_in_series(target, &files::Attributes::mode(0o600)).context(writing())?;
     let start_archive =
         |node: &ControlPlane| backup_archive::Writer::start(staged_file.file(), &node.metadata, &node.files);
     let archive = control_plane.map(start_archive).transpose().context(writing())?;
@@ -98,7 +102,7 @@ pub(crate) fn save(
         StepReporter::new(out).failed("save", "guard")?;
         return Ok(Answer::No);
     }
-    staged_file.commit()?;
+    staged_file.commit().context(writing())?;
     let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     out.emit(&cluster_records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
     Ok(Answer::Yes)
@@ -128,7 +132,7 @@ fn next_chunk(
     }
 }
 
-fn ensure_free_space(staged: &StagedFile, target: &Path, bytes: u64) -> cli::Result<()> {
+fn ensure_free_space(staged: &files::AtomicFile, target: &Path, bytes: u64) -> cli::Result<()> {
     let context = || format!("writing {}", target.display());
     let disk = fstatvfs(staged.file()).unavailable(context())?;
     let free_bytes = disk.blocks_available().saturating_mul(disk.fragment_size());

@@ -59,7 +59,6 @@ pub(crate) struct JoinArgs {
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum JoinRole {
-    #[value(alias = "cp")]
     ControlPlane,
     Worker,
 }

@@ -171,7 +171,7 @@ mod tests {
                 && loaded_journal.has_started(Step::Drain)
                 && !loaded_journal.has_ended(Step::Drain)
         );
-        // `--again` discards only a finished journal.
+        // `--start-over` discards only a finished journal.
         let store = JournalStore::open(path, true).unwrap();
         assert!(store.load(true).unwrap().is_some());
         store.save(&Journal { state: State::Finished, ..journal }).unwrap();

@@ -164,7 +164,7 @@ struct ReplaceArgs {
     #[arg(long)]
     delete_local_volumes: bool,
     /// Start again even if this node was replaced before
-    #[arg(long, visible_alias = "again")]
+    #[arg(long)]
     start_over: bool,
     /// Grace period of the pods, in seconds [default: that of maintenance.drain, else each pod's own]
     #[arg(long, value_name = "SECONDS")]

@@ -118,7 +118,6 @@ enum Command {
     /// Run `kubeadm reset`, and remove what it leaves
     Reset(WithMode<reset::Args>),
     /// Stop haproxy, keepalived and the agents, and remove their secrets and the CA's certificate
-    #[command(alias = "stop_balancer")]
     StopBalancer(WithMode<()>),
     /// Check the cluster's name, and bind a user to a role
     Bind(WithMode<kubeconfig::Binding>),

@@ -130,12 +130,7 @@ impl<'a> Step<'a> {
     }
 
     pub(crate) fn required_platform(&self) -> cli::Result<Platform> {
-        let text = self.document()?;
-        let retry = |problems| {
-            typography::normalize_document(text).map_or(Err(problems), |text| platform::parse(&text))
-        };
-        platform::parse(text)
-            .or_else(retry)
+        platform::parse(self.document()?)
             .map_err(|problems| Error::invalid_all("reading the platform document", problems))
     }
 

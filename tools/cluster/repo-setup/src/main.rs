@@ -167,13 +167,7 @@ struct SetupArgs {
     #[command(flatten)]
     target: RootArgs,
     /// Repositories to set up
-    #[arg(
-        long,
-        visible_alias = "with",
-        value_name = "NAME",
-        value_delimiter = ',',
-        default_value = "kubernetes"
-    )]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', default_value = "kubernetes")]
     repos: Vec<Repository>,
     /// The distribution, such as debian-12 [default: from os-release]
     #[arg(long, value_name = "NAME-VERSION")]

@@ -7,7 +7,6 @@
 //!
 //! ```console
 //! $ ci-render --target jenkins --out Jenkinsfile ci.yaml
-//! ci-render: stage deploy: its deployments wait for each other with the plugin Lockable Resources
 //! $ ci-render --target jenkins --check Jenkinsfile ci.yaml 2>/dev/null && echo the same
 //! the same
 //! $ ci-render --target gitlab ci.yaml | grep '^stages:'

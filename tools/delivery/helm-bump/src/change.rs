@@ -1,8 +1,6 @@
 //! Checks and writes a change of releases. Every verb that changes a file goes through [`Change`].
 
-use std::collections::BTreeSet;
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use cli::{Answer, Context, Out};
@@ -23,24 +21,14 @@ pub(crate) fn now() -> String {
 pub(crate) struct Change {
     /// Each log, by the name of its environment's file.
     logs: Vec<(String, LogFile)>,
-    _locks: Vec<File>,
+    _lock: files::EditLock,
 }
 
 impl Change {
     /// Waits until no other run is changing a file in the directories of these. Read them only afterwards.
     pub(crate) fn begin(paths: &[PathBuf]) -> cli::Result<Self> {
-        // A missing file is reported when it is read.
-        let files = paths.iter().filter_map(|path| path.canonicalize().ok());
-        let directories: BTreeSet<_> = files.filter_map(|file| file.parent().map(Path::to_owned)).collect();
-
-        let mut locks = Vec::new();
-        for directory in directories {
-            let context = format!("locking {}", directory.display());
-            let lock = File::open(&directory).context(&context)?;
-            lock.lock().context(&context)?;
-            locks.push(lock);
-        }
-        Ok(Self { logs: Vec::new(), _locks: locks })
+        let lock = files::EditLock::acquire(paths).context("locking the files")?;
+        Ok(Self { logs: Vec::new(), _lock: lock })
     }
 
     /// Records that the file gets this release, and withdraws the later ones if it is an earlier one. Returns false,

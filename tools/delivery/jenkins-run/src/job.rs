@@ -177,8 +177,7 @@ pub(crate) fn job_url_path(job: &str) -> String {
 /// escapes fewer characters than this client, and ignores the case of names.
 pub(crate) fn is_same_job(first_url: &str, second_url: &str) -> bool {
     let full_path = |url: &str| {
-        let path =
-            url.split_once("://").map_or(url, |(_, rest)| rest.split_once('/').map_or("", |(_, path)| path));
+        let path = url::Url::parse(url).map_or_else(|_| url.to_owned(), |url| url.path().to_owned());
         let segments =
             path.split('/').filter(|segment| !segment.is_empty()).skip_while(|segment| *segment != "job");
         segments

@@ -66,7 +66,7 @@ struct Args {
     #[arg(long = "empty-param", value_name = "NAME")]
     empty_parameters: Vec<String>,
     /// Parameter that identifies the run; start no second build with its value
-    #[arg(long, visible_alias = "once", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     idempotency_param: Option<String>,
     /// Follow the log, and exit with the result of the build
     #[arg(long)]
@@ -84,7 +84,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "1d")]
     timeout: Duration,
     /// Give up if the server does not answer for this long
-    #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "5m")]
+    #[arg(long, value_name = "TIME", default_value = "5m")]
     retry_timeout: Duration,
     /// Interval between requests
     #[arg(long, value_name = "TIME", default_value = "2s")]

@@ -65,7 +65,7 @@ struct Args {
     #[arg(long, value_name = "KEY", requires = "project", conflicts_with = "branch")]
     pull_request: Option<String>,
     /// Result if the analysis has no quality gate
-    #[arg(long, visible_alias = "none", value_name = "RESULT", default_value = "fail")]
+    #[arg(long, value_name = "RESULT", default_value = "fail")]
     if_no_gate: Verdict,
     /// Time limit for the analysis
     #[arg(long, value_name = "TIME", default_value = "10m")]

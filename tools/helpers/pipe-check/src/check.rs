@@ -330,7 +330,7 @@ mod tests {
     #[test]
     fn checks_the_pipeline_of_into() {
         let script_text =
-            "db-extract --url sqlite:a --table t --into 'lake-sink --url file:x --topic t | lb-apply plan'";
+            "db-extract --url sqlite:a --table t --into 'lake-sink --lake file:x --topic t | lb-apply plan'";
         assert_eq!(findings_for(script_text), ["1:records"]);
     }
 
@@ -357,7 +357,7 @@ mod tests {
             assert_eq!(findings_for(command), ["1:usage"], "{command}");
         }
         for command in
-            ["img-build \"$@\"", "img-build --help", "es-query --index logs", "cluster-up --plan p.yaml"]
+            ["img-build \"$@\"", "img-build --help", "es-query --index logs", "cluster-up plan p.yaml"]
         {
             assert_eq!(findings_for(command), NO_FINDINGS, "{command}");
         }

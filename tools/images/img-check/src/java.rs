@@ -91,10 +91,21 @@ struct ClassPath<'a> {
 impl<'a> ClassPath<'a> {
     /// Adds an archive, and those that it holds or its `Class-Path` names. Java passes over those that are missing.
     fn add_archive(&mut self, path: &str, added: &mut BTreeSet<String>) -> Result<(), String> {
-        let Some(real_path) = self.files.real_path(path) else { return Ok(()) };
-        let Some(content) = self.files.content(path) else { return Ok(()) };
+        let mut pending = self.read_archive(path, added)?;
+        pending.reverse();
+        while let Some(path) = pending.pop() {
+            pending.extend(self.read_archive(&path, added)?.into_iter().rev());
+            self.directories.push(path);
+        }
+        Ok(())
+    }
+
+    /// Adds one archive, and returns the paths that its `Class-Path` names.
+    fn read_archive(&mut self, path: &str, added: &mut BTreeSet<String>) -> Result<Vec<String>, String> {
+        let Some(real_path) = self.files.real_path(path) else { return Ok(Vec::new()) };
+        let Some(content) = self.files.content(path) else { return Ok(Vec::new()) };
         if !added.insert(real_path) {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let damaged = |error: java_app::Error| format!("{path}: {error}");
         let archive = Archive::parse(content).map_err(damaged)?;
@@ -110,16 +121,10 @@ impl<'a> ClassPath<'a> {
         let references = archive.attribute("Class-Path").map_err(damaged)?.unwrap_or_default();
         self.archives.push(archive);
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-        for reference in references.split_whitespace() {
-            let path = if reference.starts_with('/') {
-                reference.to_owned()
-            } else {
-                format!("{directory}/{reference}")
-            };
-            self.add_archive(&path, added)?;
-            self.directories.push(path);
-        }
-        Ok(())
+        let resolve = |reference: &str| {
+            if reference.starts_with('/') { reference.to_owned() } else { format!("{directory}/{reference}") }
+        };
+        Ok(references.split_whitespace().map(resolve).collect())
     }
 
     fn read(&self, name: &str) -> Option<Cow<'a, [u8]>> {

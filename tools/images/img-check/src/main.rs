@@ -1,7 +1,7 @@
 //! Checks that an image can start, without running it.
 //!
 //! It needs no privileges, so a pipeline can refuse an image before it is signed. image-pipeline(1) runs it with
-//! `--chart`.
+//! `--check` or `--chart`.
 //!
 //! To check an image against the chart that deploys it:
 //!

@@ -79,11 +79,10 @@ struct Args {
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum OutputFormat {
     /// One JSON object per line
-    #[value(alias = "ndjson")]
     Json,
     /// A table for people; scripts must not parse it
     Text,
-    #[value(alias = "cdx", help = "CycloneDX 1.6 as JSON")]
+    #[value(help = "CycloneDX 1.6 as JSON")]
     Cyclonedx,
     /// SPDX 2.3 as JSON
     Spdx,

@@ -31,7 +31,8 @@ impl Exceptions {
                 let reason = &waiver.reason;
                 cli::warn(format!(
                     "{} counts again: its waiver expired on {} ({reason})",
-                    waiver.id, waiver.expires_at
+                    waiver.id,
+                    waiver.expiry()
                 ));
             }
             is_active

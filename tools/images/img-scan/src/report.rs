@@ -17,7 +17,6 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputFormat {
     /// One JSON object per line
-    #[value(alias = "ndjson")]
     Json,
     /// A table for people; scripts must not parse it
     Text,

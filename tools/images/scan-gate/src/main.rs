@@ -59,8 +59,8 @@
 //!
 //! - `truncated`: the last record of img-scan is missing, or names another number of findings
 //! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked, or the database has no current list of
-//!   exploited vulnerabilities while the image has findings or the policy says `exploited: deny`. `incomplete_scan` (or
-//!   `unjudged`) in the policy can decide these cases
+//!   exploited vulnerabilities while the image has findings or the policy says `exploited: deny`. `incomplete_scan`
+//!   in the policy can decide these cases
 //!
 //! It can still fail for the findings it has.
 //!

@@ -6,14 +6,12 @@ mod register;
 mod retry_after;
 mod tally;
 
-use std::collections::hash_map::RandomState;
-use std::hash::BuildHasher;
 use std::io::ErrorKind;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out};
 use kube_options::KubeconfigArgs;
@@ -148,7 +146,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
     if options.deadline.is_zero() {
         return Err(Error::invalid("reading arguments", "--deadline must be above 0"));
     }
-    let id = RandomState::new().hash_one(SystemTime::now()) >> 24;
+    let id = getrandom::u64().expect("the system has random numbers") >> 24;
     let source = options.cluster.source()?;
     let mut observers = Vec::new();
     for reuse in [Reuse::Never, Reuse::Always] {

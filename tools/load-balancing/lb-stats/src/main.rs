@@ -95,7 +95,7 @@ struct Args {
     #[arg(long, value_name = "SOCKET", global = true)]
     master: Option<PathBuf>,
     /// Read saved output of `show stat -1 4 -1 typed` from FILE; `-` for standard input
-    #[arg(long, visible_alias = "typed", value_name = "FILE", global = true, conflicts_with = "socket")]
+    #[arg(long, value_name = "FILE", global = true, conflicts_with = "socket")]
     stats_file: Option<cli::Input>,
     /// Fail (status 1) unless this is true, such as `up(apiservers) >= 2`; may be repeated
     #[arg(long = "assert", value_name = "EXPRESSION", global = true)]

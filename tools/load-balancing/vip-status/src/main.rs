@@ -81,7 +81,7 @@ struct Args {
     #[arg(long = "vip", value_name = "ADDRESS", global = true)]
     vips: Vec<IpAddr>,
     /// Network interface [default: the one whose network contains the address]
-    #[arg(long, alias = "interface", value_name = "NAME", global = true)]
+    #[arg(long, value_name = "NAME", global = true)]
     iface: Option<String>,
     /// PID file of keepalived [default: every keepalived in this network namespace]
     #[arg(long, value_name = "FILE", global = true)]

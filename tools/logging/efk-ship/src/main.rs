@@ -105,7 +105,7 @@ struct Args {
     #[arg(long)]
     gzip: bool,
     /// Give up after this time without progress
-    #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "15m")]
+    #[arg(long, value_name = "TIME", default_value = "15m")]
     retry_timeout: Duration,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
@@ -114,13 +114,7 @@ struct Args {
     #[command(flatten)]
     transport: TransportArgs,
     /// Time limit for each request
-    #[arg(
-        long,
-        visible_alias = "attempt",
-        value_name = "TIME",
-        default_value = "1m",
-        help_heading = "Server options"
-    )]
+    #[arg(long, value_name = "TIME", default_value = "1m", help_heading = "Server options")]
     request_timeout: Duration,
 }
 

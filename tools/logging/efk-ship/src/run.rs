@@ -1,8 +1,6 @@
 //! Reads events, batches them into bulk requests, and counts the outcomes.
 
-use std::collections::hash_map::RandomState;
 use std::fs::File;
-use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use cli::{BatchId, Context, Error, RejectWriter};
@@ -58,7 +56,7 @@ pub(crate) fn ship(args: &Args, lines: Lines, stop: &Arc<StopSignal>) -> cli::Re
     let indexes = (0..args.parallel).map(connect).collect::<cli::Result<_>>()?;
     let id_prefix = match BatchId::current()? {
         Some(batch) => batch.to_string(),
-        None => format!("{:016x}", RandomState::new().hash_one(0)),
+        None => format!("{:016x}", getrandom::u64().expect("the system has random numbers")),
     };
     let mut shipper = Shipper {
         id_prefix,

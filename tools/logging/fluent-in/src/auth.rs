@@ -5,7 +5,6 @@ use std::sync::Arc;
 use cli::{read_required_secret, read_secret};
 use data_encoding::HEXLOWER;
 use fluent::{Hello, Login, Ping, Pong};
-use ring::rand::{SecureRandom, SystemRandom};
 use rustls::ServerConfig;
 
 use crate::AuthArgs;
@@ -40,7 +39,7 @@ impl Authenticator {
     /// Creates the HELO challenge, with a fresh random nonce and salt.
     pub(crate) fn hello(&self) -> Result<Hello, String> {
         let mut random_bytes = [0; 32];
-        SystemRandom::new().fill(&mut random_bytes).map_err(|_| "this machine provides no random numbers")?;
+        getrandom::fill(&mut random_bytes).map_err(|_| "this machine provides no random numbers")?;
         let hex = HEXLOWER.encode(&random_bytes);
         let (nonce, salt) = hex.split_at(32);
         Ok(Hello::new(nonce, (!self.users.is_empty()).then_some(salt)))

@@ -10,7 +10,6 @@ use connection::tls::{self, Problem};
 use data_encoding::HEXLOWER;
 use fluent::{Framer, Login, Ping, Response};
 use process::{InterruptibleSocket, StopSignal};
-use ring::rand::{SecureRandom, SystemRandom};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
@@ -59,7 +58,7 @@ fn tls_config(args: &AuthArgs) -> cli::Result<Arc<ClientConfig>> {
 /// Returns 16 cryptographically secure random bytes.
 pub(crate) fn random_bytes() -> cli::Result<[u8; 16]> {
     let mut bytes = [0; 16];
-    let fill_result = SystemRandom::new().fill(&mut bytes);
+    let fill_result = getrandom::fill(&mut bytes);
     fill_result.map(|()| bytes).map_err(|_| Error::unavailable("asking for random numbers", "none found"))
 }
 

@@ -74,10 +74,10 @@ struct Args {
     #[command(flatten)]
     reject_options: cli::RejectArgs,
     /// Time limit for an acknowledgement
-    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "1m")]
+    #[arg(long, value_name = "TIME", default_value = "1m")]
     ack_timeout: Duration,
     /// Give up after this time without an acknowledgement
-    #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "15m")]
+    #[arg(long, value_name = "TIME", default_value = "15m")]
     retry_timeout: Duration,
     #[command(flatten)]
     auth: AuthArgs,

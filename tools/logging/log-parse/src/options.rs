@@ -22,7 +22,7 @@ pub(crate) struct FormatArgs {
     #[arg(long = "patterns", value_name = "FILE")]
     pattern_files: Vec<PathBuf>,
     /// Pattern of the first line of an event [default: any line that is not part of a stack trace]
-    #[arg(long, visible_alias = "begins", value_name = "REGEX")]
+    #[arg(long, value_name = "REGEX")]
     multiline_start: Option<Regex>,
     /// State of `kube-enrich --watch-only`, for the formats that pods name in annotations
     #[arg(long, value_name = "FILE")]

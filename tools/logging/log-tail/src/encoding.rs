@@ -1,6 +1,26 @@
 //! Finds the ends of lines in UTF-8 and UTF-16, and converts the latter.
 
-use text_input::Encoding;
+/// The encoding of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Utf8,
+    Utf16 { big_endian: bool },
+}
+
+impl Encoding {
+    /// Returns the encoding, and the length of its byte order mark. A log that was emptied while its writer went on has
+    /// no mark, and nobody can save it again.
+    pub(crate) fn detect(head: &[u8]) -> (Self, usize) {
+        match head {
+            [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
+            [0xff, 0xfe, ..] => (Self::Utf16 { big_endian: false }, 2),
+            [0xfe, 0xff, ..] => (Self::Utf16 { big_endian: true }, 2),
+            [1..=255, 0, 1..=255, 0, ..] => (Self::Utf16 { big_endian: false }, 0),
+            [0, 1..=255, 0, 1..=255, ..] => (Self::Utf16 { big_endian: true }, 0),
+            _ => (Self::Utf8, 0),
+        }
+    }
+}
 
 /// The number of bytes from which an encoding is detected.
 pub(crate) const HEAD_BYTES: usize = 4;

@@ -16,10 +16,10 @@ use std::time::{Duration, SystemTime};
 
 use logging_records::LogLines;
 use serde::{Deserialize, Serialize};
-use text_input::Encoding;
 
 use self::adopt::{FileScan, FoundFile};
 use crate::directories::ListedFile;
+use crate::encoding::Encoding;
 use crate::names::{self, Age, Scheme};
 use crate::scanner::OpenedFile;
 use crate::segment::{Inode, ReadOutcome, Segment};

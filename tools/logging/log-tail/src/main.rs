@@ -119,7 +119,7 @@ struct Args {
     #[command(flatten)]
     into: batch_options::ShipperArgs,
     /// Keep deleted files open, up to this size of unread data
-    #[arg(long, visible_alias = "hold", value_name = "SIZE", default_value = "1GiB")]
+    #[arg(long, value_name = "SIZE", default_value = "1GiB")]
     max_deleted_bytes: units::Size,
     /// Host name in the records [default: that of this machine]
     #[arg(long, value_name = "NAME")]

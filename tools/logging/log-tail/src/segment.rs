@@ -9,8 +9,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use text_input::Encoding;
 
+use crate::encoding::Encoding;
 use crate::position::{self, Position};
 use crate::{container, encoding};
 

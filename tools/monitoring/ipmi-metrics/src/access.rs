@@ -28,7 +28,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SUITE", default_value = "auto")]
     cipher: CipherSuite,
     /// Time limit for each request
-    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "2s")]
+    #[arg(long, value_name = "TIME", default_value = "2s")]
     request_timeout: Duration,
     /// Number of attempts for each request
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..=100))]

@@ -37,7 +37,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "NAME", requires = "user", default_value = "", hide_default_value = true)]
     context: String,
     /// Time limit for each request
-    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "2s")]
+    #[arg(long, value_name = "TIME", default_value = "2s")]
     request_timeout: Duration,
     /// Number of attempts for each request
     #[arg(long, value_name = "N", default_value = "3", value_parser = clap::value_parser!(u32).range(1..=100))]

@@ -62,7 +62,7 @@
 //! - `at` instead of `table`: for single values
 //! - `oid`: complete if it begins with `1.3.6.` or a dot, otherwise below the table. A label may come from a
 //!   parent table or a scalar.
-//! - `enum_values` (or `means`): the health, state or number that each value of the column stands for. Words
+//! - `enum_values`: the health, state or number that each value of the column stands for. Words
 //!   such as `Normal`, `Degraded` and `Failed` are healths too, also as the column's own text.
 //! - `none`: numbers that stand for no value; the metric then has `not_measured`
 //! - `times`, `decimals`, `si_prefix`: a column with a factor, the decimal places, or RFC 3433's scale

@@ -29,7 +29,7 @@
 //! - `metric`, `target`, `labels`: which metrics; a value may have `*`, `?` and `[0-9]`
 //! - `above`, `below`: `{warning: N, critical: N}`, or one of them
 //! - `from: machine`: the limits that come with each value
-//! - `hysteresis: N` (or `margin`): an alarm ends only when the value is back within the limit by N
+//! - `hysteresis: N`: an alarm ends only when the value is back within the limit by N
 //! - `after: 5m`: an alarm begins only after this time
 //! - `ignore_health: true`: only the limits count, not the machine's verdict
 //! - `ignore: true`: not checked, and not counted

@@ -1,7 +1,5 @@
 //! Decodes and authenticates SNMP messages, and builds their replies.
 
-use std::hash::{BuildHasher, RandomState};
-
 use snmp::{
     Body, Message, Oid, Pdu, PduType, ScopedPdu, SecurityError, V1, V2C, V3, V3Header, V3Message, Value,
     VarBind,
@@ -58,7 +56,7 @@ impl Receiver {
             engine_id: [&[0x80, 0, 0, 0, 5][..], &digest.as_bytes()[..24]].concat(),
             clock: LocalClock::start(),
             remote_clocks: RemoteClocks::default(),
-            salt: RandomState::new().hash_one(0),
+            salt: getrandom::u64().expect("the system has random numbers"),
         }
     }
 

@@ -69,7 +69,7 @@ struct Args {
     #[arg(long, value_name = "KEY", default_value = zabbix::DISCOVERY_KEY)]
     key: String,
     /// Also print the records that were read, after the discoveries
-    #[arg(long, visible_alias = "pass")]
+    #[arg(long)]
     passthrough: bool,
     /// Print only the value of the single target, for a Zabbix external check
     #[arg(long, conflicts_with = "passthrough")]

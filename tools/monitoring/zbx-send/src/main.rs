@@ -118,7 +118,7 @@ struct Args {
     #[arg(long, value_name = "DIR")]
     spool: Option<std::path::PathBuf>,
     /// Repeat values of items that Zabbix does not know yet, for this long
-    #[arg(long, visible_alias = "await-items", value_name = "TIME", default_value = "0s")]
+    #[arg(long, value_name = "TIME", default_value = "0s")]
     discovery_timeout: Duration,
     /// Use TLS with certificates
     #[arg(long)]

@@ -181,7 +181,7 @@ struct SyncOptions {
     #[arg(long = "macro", value_name = "NAME=TEXT|env:NAME|file:PATH", value_parser = parse_macro)]
     macros: Vec<Assignment>,
     /// Interfaces of the hosts: `agent`, `snmp`, or `ipmi` at their management controllers
-    #[arg(long, visible_alias = "reach", value_name = "TYPE", value_delimiter = ',')]
+    #[arg(long, value_name = "TYPE", value_delimiter = ',')]
     interfaces: Vec<InterfaceType>,
     #[command(flatten)]
     snmp_v3: SnmpV3Args,

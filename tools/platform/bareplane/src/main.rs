@@ -49,9 +49,9 @@
 //! `status` prints a line for each area, and then the findings, worst first and causes before their effects, each
 //! with the next command to run.
 //! It changes nothing. It logs in to each host once, as root or with sudo, and runs `bareplane probe`, which
-//! cluster-up(1) has copied there. A host without it gets a script with the checks of release 0.2.0. All checks run in parallel. One that has not ended by `--timeout`, fails to run, or
-//! prints what cannot be read is `unknown`, and the status is 1. It is only a warning if a host's commands are too old to
-//! have the check, or if Zabbix's login is not on this machine. An area that the document does not have is shown as not
+//! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout`, fails to run, or
+//! prints what cannot be read is `unknown`, and the status is 1; so is a host without that command. It is only a warning if
+//! Zabbix's login is not on this machine. An area that the document does not have is shown as not
 //! checked too, but affects no status. The logins use `--fast-kex` of ssh-fan(1); to
 //! insist on sntrup761, make it the only entry of `KexAlgorithms`.
 //!

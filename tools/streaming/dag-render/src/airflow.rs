@@ -6,10 +6,6 @@ use serde_json::{Value, json};
 use crate::pod::Site;
 use crate::steps::{Cadence, Step, WorkerPaths};
 
-const OUTCOME_TASK: &str = r#"    # Only the last tasks decide whether a run has failed.
-    list(tasks.values()) >> EmptyOperator(task_id="check.outcome", trigger_rule="none_failed")
-"#;
-
 pub(crate) fn render(
     pipeline: &Pipeline,
     [steps, jobs]: [&[Step]; 2],
@@ -30,7 +26,13 @@ pub(crate) fn render(
         ("SCHEDULE", schedule(pipeline, start)),
         ("STEPS", steps.iter().map(|step| task(step, site)).collect()),
     ]);
-    let mut code = code(pipeline, steps, site.is_some());
+
+    let tasks = if site.is_some() {
+        include_str!("../templates/pods.py")
+    } else {
+        include_str!("../templates/processes.py")
+    };
+    let mut code = [tasks, include_str!("../templates/definition.py")].join("\n\n");
     if !jobs.is_empty() {
         variables.extend(site.is_none().then(|| ("DOCUMENT", json!(paths.document))));
         variables.push(("JOBS", jobs.iter().map(|job| task(job, site)).collect()));
@@ -55,36 +57,6 @@ pub(crate) fn render(
          What the document says stands in\nthese variables alone; below them all DAGs are the same.\n\"\"\"\n\n\
          {variables}\n{code}"
     )
-}
-
-/// Extends the template only by what the DAG uses, so that `--check` still accepts the files of earlier releases.
-fn code(pipeline: &Pipeline, steps: &[Step], has_pods: bool) -> String {
-    let template = include_str!("../templates/dag.py");
-    let (helpers, definition) = template.split_at(template.find("with DAG(").unwrap_or_default());
-    let (mut helpers, mut definition) = (helpers.to_owned(), definition.to_owned());
-    if has_pods {
-        let imports = "from datetime import datetime, timedelta\nfrom zoneinfo import ZoneInfo\nfrom airflow.sdk import DAG";
-        helpers = format!("{imports}\n{}\n\n", include_str!("../templates/pods.py"));
-        definition = definition.replace("(number)", "").replace("run.override(", "create_pod(number, ");
-    }
-    if steps.iter().any(|step| step.cadence == Cadence::Daily) {
-        helpers += concat!(include_str!("../templates/daily.py"), "\n\n");
-        definition = definition.replace("task_id=", "**daily_hooks(step), task_id=");
-    }
-    if pipeline.schedule.as_ref().is_some_and(|schedule| schedule.every.is_some()) {
-        definition = definition.replace(r#"SCHEDULE["cron"]"#, r#"timedelta(seconds=SCHEDULE["every_s"])"#);
-    }
-    if steps.iter().any(|step| step.outlasts_failures) {
-        helpers = helpers.replacen(
-            "from airflow.sdk ",
-            "from airflow.providers.standard.operators.empty import EmptyOperator\nfrom airflow.sdk ",
-            1,
-        );
-        definition = definition
-            .replace("task_id=", r#"trigger_rule=step.get("when", "all_success"), task_id="#)
-            + OUTCOME_TASK;
-    }
-    helpers + &definition
 }
 
 fn task(step: &Step, site: Option<&Site>) -> Value {

@@ -64,8 +64,7 @@
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
 //! that the document names. The file contains no secrets, and importing it needs neither a database nor the
-//! network. A Spark step calls spark-render(1) at each start, and has its checkpoint in `--state`. If `--spark` has files of
-//! that step, their checkpoint and options apply instead, and a window runs these files as they are.
+//! network. A Spark step calls spark-render(1) at each start, and has its checkpoint in `--state`.
 //!
 //! # Pods
 //! With `--image`, each task of the DAG is a pod. The workers then need only Airflow's provider cncf.kubernetes, and the
@@ -129,7 +128,7 @@ struct Args {
     #[arg(long, value_name = "TARGET", default_value = "airflow")]
     target: Target,
     /// Run the steps in pods of this image, which has Bareplane's commands
-    #[arg(long, value_name = "IMAGE", required_if_eq("target", "kubernetes"), conflicts_with_all = ["document", "state", "spark"])]
+    #[arg(long, value_name = "IMAGE", required_if_eq("target", "kubernetes"), conflicts_with_all = ["document", "state"])]
     image: Option<String>,
     /// Image of the pods that run Spark [default: apache/spark:VERSION-python3]
     #[arg(long, value_name = "IMAGE", requires = "image")]
@@ -154,9 +153,6 @@ struct Args {
     /// State folder on the workers [default: /var/lib/bareplane/PIPELINE]
     #[arg(long, value_name = "DIR")]
     state: Option<String>,
-    /// Folder on the workers that may have files of spark-render
-    #[arg(long, value_name = "DIR", default_value = "/etc/bareplane/spark")]
-    spark: String,
     /// First day of the schedule; with `catchup`, runs missed since then are made up for
     #[arg(long, value_name = "DATE", default_value = "2026-01-01", value_parser = parse_start_date)]
     start: String,
@@ -268,7 +264,6 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
     let host_paths = WorkerPaths {
         document: args.document.as_deref().unwrap_or(&default_document),
         state_dir: args.state.as_deref().unwrap_or(&default_state_dir),
-        spark_dir: &args.spark,
     };
     let paths = if site.is_some() { pod::PATHS } else { host_paths };
     let planner = Planner {

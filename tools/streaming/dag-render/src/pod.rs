@@ -12,11 +12,10 @@ use crate::Args;
 use crate::relocate::{CONFIG_DIR, DATA_DIR, References, SECRETS_DIR};
 use crate::steps::{Argv, Step, WorkerPaths, argv};
 
-pub(crate) const PATHS: WorkerPaths = WorkerPaths {
-    document: "/etc/bareplane/pipeline.yaml",
-    state_dir: "/var/lib/bareplane",
-    spark_dir: "/tmp/spark",
-};
+pub(crate) const PATHS: WorkerPaths =
+    WorkerPaths { document: "/etc/bareplane/pipeline.yaml", state_dir: "/var/lib/bareplane" };
+/// The directory of a pod into which a Spark job is rendered.
+pub(crate) const SPARK_DIR: &str = "/tmp/spark";
 
 /// The length limit of a `CronJob`'s name, which is the shortest.
 const MAX_NAME_BYTES: usize = 52;
@@ -211,9 +210,10 @@ impl Site {
         let (mut main, mut preparations) =
             (self.container(step, "step", command, memory), step.preparations.clone());
         if is_spark {
-            let WorkerPaths { document, spark_dir, .. } = PATHS;
-            preparations
-                .push(argv("spark-render --pipeline", [document, "--step", &step.owner, "--out", spark_dir]));
+            preparations.push(argv(
+                "spark-render --pipeline",
+                [PATHS.document, "--step", &step.owner, "--out", SPARK_DIR],
+            ));
             main["image"] = json!(self.spark_image);
             main["env"] = self.spark_variables(&step.owner).into();
         }

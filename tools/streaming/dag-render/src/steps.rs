@@ -11,8 +11,6 @@ pub(crate) struct WorkerPaths<'a> {
     pub(crate) document: &'a str,
     /// The directory for the tasks' state files and rejected rows.
     pub(crate) state_dir: &'a str,
-    /// The directory of the files that spark-render wrote.
-    pub(crate) spark_dir: &'a str,
 }
 
 /// The length limit of a task ID. Airflow allows 250 bytes, but IDs are also used in file names, with an
@@ -270,7 +268,7 @@ impl Planner<'_> {
             .concat()
         };
         if self.has_pods {
-            return submit(self.paths.spark_dir);
+            return submit(crate::pod::SPARK_DIR);
         }
         let checkpoint = self
             .pipeline
@@ -278,8 +276,7 @@ impl Planner<'_> {
             .checkpoint_of(name)
             .unwrap_or_else(|| format!("file:{}/{name}", self.paths.state_dir));
         let job_dir = self.state_file(name, "job");
-        let options =
-            argv("--checkpoint", [&checkpoint, "--earlier", self.paths.spark_dir, "--out", &job_dir]);
+        let options = argv("--checkpoint", [&checkpoint, "--out", &job_dir]);
         let render = [self.step_command("spark-render", name), options].concat();
         argv("sh -c", [&format!("{} && exec {}", shell_pipe(&[render]), shell_pipe(&[submit(&job_dir)]))])
     }
@@ -488,7 +485,7 @@ mod tests {
 
     const EXAMPLE: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/pipeline.yaml"));
-    const PATHS: WorkerPaths = WorkerPaths { document: "/p.yaml", state_dir: "/s", spark_dir: "/j" };
+    const PATHS: WorkerPaths = WorkerPaths { document: "/p.yaml", state_dir: "/s" };
 
     fn steps_of(text: &str) -> Vec<Step> {
         Planner {

@@ -32,7 +32,7 @@ class StepPod(KubernetesPodOperator):
             raise
 
 
-def create_pod(number: int, **options: Any) -> StepPod:
+def create_task(number: int, **options: Any) -> StepPod:
     pod = STEPS[number]["pod"]
     return StepPod(pod_template_dict=pod, name=pod["metadata"]["name"], namespace=NAMESPACE, max_active_tis_per_dag=1,
                    startup_timeout_seconds=SCHEDULE["timeout_s"], termination_message_policy="FallbackToLogsOnError",

@@ -95,7 +95,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "5s")]
     every: cli::Duration,
     /// Time limit for one request
-    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "30s")]
+    #[arg(long, value_name = "TIME", default_value = "30s")]
     request_timeout: cli::Duration,
     /// How often to run failed tasks again
     #[arg(long, value_name = "N", default_value_t = 0)]

@@ -228,7 +228,7 @@ struct Args {
     #[arg(long, value_name = "N/s")]
     rate: Option<job::Rate>,
     /// Exit with status 3 if no message arrives for this long, although there are some or the brokers are down
-    #[arg(long, visible_alias = "stall", value_name = "TIME")]
+    #[arg(long, value_name = "TIME")]
     stall_timeout: Option<Span>,
     /// Maximum size of a message
     #[arg(long, value_name = "SIZE", default_value = "1000000B")]

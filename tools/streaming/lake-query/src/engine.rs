@@ -37,7 +37,7 @@ pub(crate) struct QueryRequest {
 }
 
 /// The stack size of worker threads. Planning recurses on nested queries, and unused stack costs nothing.
-const STACK_BYTES: usize = 64 << 20;
+const STACK_BYTES: usize = 256 << 20;
 
 /// Runs a query and passes each batch of the result to `on_batch`, which returns `false` to stop early. The
 /// first batch is empty and carries the schema.

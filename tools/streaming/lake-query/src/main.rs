@@ -89,7 +89,8 @@
 //! Numbers keep all their digits. Times are RFC 3339 in UTC. Nested values and JSON columns are JSON, and bytes
 //! are Base64. NaN is null.
 //! If two columns have the same name, the second one gets a number. In CSV, null is an empty field, and
-//! an empty text is `""`.
+//! an empty text is `""`. `--format csv` is for programs, and changes no value. `--format spreadsheet` is for people: it has
+//! a byte order mark, and an apostrophe before each text that would run as a formula.
 //!
 //! # Athena
 //! With `--athena`, Amazon Athena runs the query. It finds the tables that `lake-sink --catalog glue` writes:
@@ -116,7 +117,8 @@
 //!
 //! # Limits
 //! `--max-memory` limits the memory for sorting, joins and grouping. Beyond it, temporary files in `$TMPDIR`
-//! are used if possible; otherwise the query fails.
+//! are used if possible; otherwise the query fails. A query has at most 256 KiB, and an expression at most 1,000 operators,
+//! with each SELECT, JOIN and UNION counted as one. The items of a list, as after IN, do not add up.
 //!
 //! # Exit status
 //! 0 rows found; 1 no rows found, or a chart of the page has failed; 2 invalid query, argument or lake, or not enough memory; 3 interrupted,
@@ -168,7 +170,7 @@ struct Args {
     command: Option<Command>,
     #[command(flatten)]
     query: QueryArgs,
-    /// Print rows as JSON lines, a text table, CSV, or a page with a chart
+    /// Print rows as JSON lines, a text table, CSV for programs or spreadsheets, or a page with a chart
     #[arg(long, value_name = "FORM", default_value = "json", global = true, help_heading = "Common options")]
     format: Format,
 }

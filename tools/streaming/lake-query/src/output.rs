@@ -5,7 +5,7 @@ use cli::{Answer, Error, Out};
 use plot::{ChartType, ColumnKind, Value};
 use values::time;
 
-use crate::print::Printer;
+use crate::print::{CsvReader, Printer};
 use crate::row::{CellKind, Column, Row};
 
 /// The output format of a result.
@@ -15,8 +15,10 @@ pub(crate) enum Format {
     Json,
     /// A readable table, not for scripts.
     Text,
-    /// CSV with a header line.
+    /// CSV with a header line, for programs.
     Csv,
+    /// CSV in which no text runs as a formula.
+    Spreadsheet,
     /// A page with the chart.
     Html,
 }
@@ -59,7 +61,9 @@ impl<'a> ResultWriter<'a> {
     ) -> cli::Result<Self> {
         let reason = match (format, plot) {
             (Format::Html, None) => "--format html needs --plot",
-            (Format::Text | Format::Csv, Some(_)) => "--plot needs --format svg or html",
+            (Format::Text | Format::Csv | Format::Spreadsheet, Some(_)) => {
+                "--plot needs --format svg or html"
+            }
             _ => return Ok(Self { format, plot, title, out, target: None, row_count: 0 }),
         };
         Err(Error::invalid("reading arguments", reason)
@@ -74,7 +78,10 @@ impl<'a> ResultWriter<'a> {
                 let chart_data = plot::ChartData::new(&*self.title, kinds.collect());
                 Target::Chart(columns, chart_data)
             }
-            (None, Format::Csv) => Target::Lines(Printer::csv(&columns, self.out)?),
+            (None, Format::Csv) => Target::Lines(Printer::csv(&columns, CsvReader::Program, self.out)?),
+            (None, Format::Spreadsheet) => {
+                Target::Lines(Printer::csv(&columns, CsvReader::Spreadsheet, self.out)?)
+            }
             (None, Format::Text) => Target::Lines(Printer::table(columns)),
             (None, _) => Target::Lines(Printer::json(&columns)),
         });

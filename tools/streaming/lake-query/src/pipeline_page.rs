@@ -155,9 +155,14 @@ fn draw(pipeline: &Pipeline, chart: &Chart, access: &Access) -> cli::Result<Page
     let sources = Sources::new(Tables::open(access, &Location::of_step(lake)?)?, &query)?;
     let request =
         engine::QueryRequest { query, parameters: BTreeMap::new(), max_memory_bytes: MAX_MEMORY_BYTES };
-    let (mut buffer, mut rows) = (row::Row::default(), String::new());
+    let mut buffer = row::Row::default();
+    let mut rows = String::new();
+    let mut time_columns = Vec::new();
     engine::run_query(request, sources, access.stop, |batch| {
-        let prefixes = print::json_prefixes(&row::columns(&batch.schema()));
+        let columns = row::columns(&batch.schema());
+        let prefixes = print::json_prefixes(&columns);
+        time_columns =
+            columns.into_iter().filter(|column| column.is_time).map(|column| column.name).collect();
         row::for_each(batch, &mut buffer, |row| {
             print::push_json_row(row, &prefixes, &mut rows);
             if rows.len() > MAX_CHART_BYTES {
@@ -172,7 +177,9 @@ fn draw(pipeline: &Pipeline, chart: &Chart, access: &Access) -> cli::Result<Page
         ChartStyle::Bar => ChartKind::Bar,
         ChartStyle::Heat => ChartKind::Heat,
     });
-    let section = section(&PagePart { title: chart.title.clone(), draw, ..PagePart::default() }, &rows)?;
+    let heading = PagePart { title: chart.title.clone(), draw, ..PagePart::default() };
+    let section = Page::of_rows(heading, rows.as_bytes(), &time_columns)
+        .map_err(|reason| Error::invalid("drawing", reason))?;
     // A chart that does not fit its rows must not fail the whole page.
     section
         .render("")

@@ -11,9 +11,16 @@ pub(crate) enum Printer {
     Json { prefixes: Vec<String>, line: String },
     /// RFC 4180 with a header, but with LF line endings. A null is an empty field, and an empty string is
     /// `""`.
-    Csv { line: String },
+    Csv { reader: CsvReader, line: String },
     /// An aligned table. Rows are buffered until the column widths are known.
-    Table { columns: Vec<Column>, rows: Vec<Vec<String>>, widths: Vec<usize> },
+    Table { columns: Vec<Column>, rows: Vec<Vec<String>> },
+}
+
+/// What a CSV file is written for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CsvReader {
+    Program,
+    Spreadsheet,
 }
 
 /// The maximum number of table rows that are buffered before they are printed.
@@ -48,17 +55,19 @@ impl Printer {
         Self::Json { prefixes: json_prefixes(columns), line: String::new() }
     }
 
-    pub(crate) fn csv(columns: &[Column], out: &mut Out) -> cli::Result<Self> {
-        let mut line = String::new();
-        columns.iter().for_each(|column| push_csv_field(&column.name, &mut line));
+    pub(crate) fn csv(columns: &[Column], reader: CsvReader, out: &mut Out) -> cli::Result<Self> {
+        // Without the mark, Excel reads a legacy encoding.
+        let mut line = String::from(if reader == CsvReader::Spreadsheet { "\u{feff}" } else { "" });
+        for column in columns {
+            push_csv_text(&column.name, reader, &mut line);
+        }
         end_csv_line(&mut line);
         out.write(line.as_bytes())?;
-        Ok(Self::Csv { line })
+        Ok(Self::Csv { reader, line })
     }
 
     pub(crate) fn table(columns: Vec<Column>) -> Self {
-        let widths = columns.iter().map(|column| cell_width(&column.name)).collect();
-        Self::Table { columns, rows: Vec::new(), widths }
+        Self::Table { columns, rows: Vec::new() }
     }
 
     /// Prints a row, or buffers it if the format is a table.
@@ -69,10 +78,14 @@ impl Printer {
                 push_json_row(row, prefixes, line);
                 out.write(line.as_bytes())
             }
-            Self::Csv { line } => {
+            Self::Csv { reader, line } => {
                 line.clear();
                 for (cell_kind, text) in row.cells() {
-                    if cell_kind == CellKind::Null { line.push(',') } else { push_csv_field(text, line) }
+                    match cell_kind {
+                        CellKind::Null => line.push(','),
+                        CellKind::Raw => push_csv_field(text, line),
+                        CellKind::Text => push_csv_text(text, *reader, line),
+                    }
                 }
                 end_csv_line(line);
                 out.write(line.as_bytes())
@@ -86,29 +99,12 @@ impl Printer {
 
     /// Prints the buffered table rows, below a header.
     pub(crate) fn flush(&mut self, out: &mut Out) -> cli::Result<()> {
-        let Self::Table { columns, rows, widths } = self else { return Ok(()) };
+        let Self::Table { columns, rows } = self else { return Ok(()) };
         if rows.is_empty() {
             return Ok(());
         }
-        for row in &*rows {
-            widths
-                .iter_mut()
-                .zip(row)
-                .for_each(|(column_width, text)| *column_width = (*column_width).max(cell_width(text)));
-        }
-        let header_cells: Vec<_> =
-            columns.iter().map(|column| table_cell(CellKind::Text, &column.name)).collect();
-        let mut lines = String::new();
-        for row in std::iter::once(&header_cells).chain(&*rows) {
-            for ((text, column), column_width) in row.iter().zip(&*columns).zip(&*widths) {
-                let padding = " ".repeat(column_width.saturating_sub(cell_width(text)));
-                let (left_padding, right_padding) =
-                    if column.is_number { (&*padding, "") } else { ("", &*padding) };
-                lines.extend([left_padding, text, right_padding, "  "]);
-            }
-            lines.truncate(lines.trim_end_matches(' ').len());
-            lines.push('\n');
-        }
+        rows.insert(0, columns.iter().map(|column| table_cell(CellKind::Text, &column.name)).collect());
+        let lines = cli::align_columns(rows, |index| columns[index].is_number);
         rows.clear();
         out.write(lines.as_bytes())
     }
@@ -133,8 +129,22 @@ fn table_cell(cell_kind: CellKind, text: &str) -> String {
     cell
 }
 
-fn cell_width(text: &str) -> usize {
-    text.chars().count().min(MAX_CELL_WIDTH)
+/// Appends a field with a user's text. A spreadsheet may also split at semicolons, depending on its locale.
+fn push_csv_text(text: &str, reader: CsvReader, line: &mut String) {
+    let is_formula =
+        |text: &str| text.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@', '\t', '\r']);
+    if reader == CsvReader::Program {
+        return push_csv_field(text, line);
+    }
+
+    let mut safe_text = String::new();
+    for part in text.split_inclusive([';', '\t', '\n']) {
+        if is_formula(part) {
+            safe_text.push('\'');
+        }
+        safe_text.push_str(part);
+    }
+    push_csv_field(&safe_text, line);
 }
 
 /// Appends a CSV field, quoted if necessary, and a comma.
@@ -168,5 +178,18 @@ mod tests {
     fn table_cells_are_sanitized_and_truncated() {
         assert_eq!(table_cell(CellKind::Text, "a\x1b[31m\nb"), "a\u{fffd}[31m⏎b");
         assert_eq!(table_cell(CellKind::Text, &"é".repeat(100)).chars().count(), MAX_CELL_WIDTH);
+    }
+
+    #[test]
+    fn only_a_spreadsheet_gets_an_apostrophe_before_a_formula() {
+        let line_for = |reader| {
+            let mut line = String::new();
+            for text in ["=1+1", "@SUM(A1)", " -2", "a;=b", "a=b"] {
+                push_csv_text(text, reader, &mut line);
+            }
+            line
+        };
+        assert_eq!(line_for(CsvReader::Program), "=1+1,@SUM(A1), -2,a;=b,a=b,");
+        assert_eq!(line_for(CsvReader::Spreadsheet), "'=1+1,'@SUM(A1),' -2,a;'=b,a=b,");
     }
 }

@@ -28,6 +28,50 @@ const RESERVED_WORDS: &str = "\
     OFFSET ON OR ORDER OUTER OVER PARTITION RIGHT SELECT TABLE THEN TRUE UNION USING VALUES WHEN \
     WHERE";
 
+/// The maximum number of operators that apply to each other's results. The engine recurses for each.
+const MAX_DEPTH: usize = 1000;
+
+/// Returns an upper bound for the depth of a query's syntax tree and plan.
+fn depth(tokens: &[Token]) -> usize {
+    /// The items between one pair of parentheses.
+    #[derive(Default)]
+    struct List {
+        deepest_item: usize,
+        current_item: usize,
+    }
+
+    let mut outer_lists = Vec::new();
+    let mut list = List::default();
+    let mut relations = 0;
+    for token in tokens {
+        match token {
+            Token::LParen => outer_lists.push(std::mem::take(&mut list)),
+            Token::RParen => {
+                let inner = std::mem::replace(&mut list, outer_lists.pop().unwrap_or_default());
+                list.current_item += inner.deepest_item.max(inner.current_item) + 1;
+            }
+            Token::Comma => list.deepest_item = list.deepest_item.max(std::mem::take(&mut list.current_item)),
+            Token::Word(word) => match word.value.to_uppercase().as_str() {
+                "SELECT" | "JOIN" | "UNION" | "EXCEPT" | "INTERSECT" => relations += 1,
+                "OR" | "AND" | "XOR" | "NOT" | "IS" | "LIKE" | "ILIKE" | "BETWEEN" | "IN" | "AT" => {
+                    list.current_item += 1;
+                }
+                _ => {}
+            },
+            Token::Whitespace(_)
+            | Token::Number(..)
+            | Token::SingleQuotedString(_)
+            | Token::Placeholder(_)
+            | Token::Period => {}
+            _ => list.current_item += 1,
+        }
+    }
+    // Parentheses that are not closed are parsed too.
+    let open_depth: usize =
+        outer_lists.iter().chain([&list]).map(|list| list.deepest_item.max(list.current_item)).sum();
+    relations + open_depth
+}
+
 impl Query {
     /// Tokenizes `text`. Fails if it has several statements or does not start with a query keyword.
     pub(crate) fn parse(text: &str) -> cli::Result<Self> {
@@ -41,6 +85,14 @@ impl Query {
         if tokens.contains(&Token::SemiColon) {
             return Err(Error::invalid(PARSE_CONTEXT, "more than one statement"));
         }
+        if depth(&tokens) > MAX_DEPTH {
+            return Err(Error::invalid(
+                PARSE_CONTEXT,
+                format!("an expression has more than {MAX_DEPTH} operators"),
+            )
+            .hint("for a list of values, use IN (…)"));
+        }
+
         let mut significant_tokens =
             tokens.iter().filter(|token| !matches!(token, Token::Whitespace(_) | Token::LParen));
         match significant_tokens.next() {
@@ -307,5 +359,14 @@ mod tests {
             query.to_positional().0,
             "select \"Date\", cast(? as date), b::date, date '2026-01-31' from p order by \"Date\" desc"
         );
+    }
+
+    #[test]
+    fn limits_chains_of_operators_but_not_lists() {
+        let query = |term: &str, count| Query::parse(&format!("SELECT 1{}", term.repeat(count)));
+        assert!(query("+1", 900).is_ok() && query(", 1+1", 5000).is_ok());
+        for term in ["+1", " OR a", " UNION SELECT 1, 2", "::int"] {
+            assert!(query(term, 1001).unwrap_err().to_string().contains("more than 1000"), "{term}");
+        }
     }
 }

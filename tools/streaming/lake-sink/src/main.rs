@@ -267,7 +267,7 @@ struct Args {
     #[arg(long = "in", value_name = "SOURCE", default_value = "-")]
     input: RowSource,
     /// URL of the lake: `file:PATH` or `s3://BUCKET/PREFIX`
-    #[arg(long = "lake", visible_alias = "url", value_name = "URL")]
+    #[arg(long = "lake", value_name = "URL")]
     url: Option<String>,
     /// Format of the tables: iceberg
     #[arg(long, value_name = "FORMAT", value_parser = job::parse_table_format)]
@@ -320,7 +320,7 @@ struct Args {
     #[arg(long)]
     accept_gap: bool,
     /// Give up if no message arrives for this long, although there are some
-    #[arg(long, visible_alias = "stall", value_name = "TIME", default_value = "60s")]
+    #[arg(long, value_name = "TIME", default_value = "60s")]
     stall_timeout: Span,
     #[command(flatten)]
     brokers: kafka_options::BrokerArgs,

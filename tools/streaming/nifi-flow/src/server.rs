@@ -11,10 +11,6 @@ use nifi::Api;
 
 /// The URL of NiFi, the credentials, and the parent process group.
 #[derive(Group)]
-#[command(
-    mut_arg("cert_file", |option| option.visible_alias("certificate")),
-    mut_arg("key_file", |option| option.visible_alias("key"))
-)]
 pub(crate) struct ServerArgs {
     #[command(flatten)]
     url: UrlArgs,
@@ -32,7 +28,7 @@ pub(crate) struct ServerArgs {
     #[command(flatten)]
     proxy: ProxyArgs,
     /// Parent process group of the flow [default: the root group]
-    #[arg(long, visible_alias = "within", value_name = "ID", value_parser = parse_group_id)]
+    #[arg(long, value_name = "ID", value_parser = parse_group_id)]
     pub(crate) parent_group: Option<String>,
     /// Time limit
     #[arg(long, value_name = "TIME", default_value = "5m")]

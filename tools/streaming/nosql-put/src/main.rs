@@ -238,7 +238,7 @@ struct Args {
     #[arg(long, value_name = "FIELD")]
     sk: Option<String>,
     /// Field that tells which of two rows is newer
-    #[arg(long, visible_alias = "newer-by", value_name = "FIELD")]
+    #[arg(long, value_name = "FIELD")]
     version_field: Option<String>,
     /// Take all of these from a sink in this pipeline document
     #[arg(long, value_name = "FILE", requires = "step",

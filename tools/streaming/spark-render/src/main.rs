@@ -155,9 +155,8 @@ mod query;
 mod query_check;
 mod render;
 mod step;
-mod window_options;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
@@ -170,7 +169,6 @@ use crate::libraries::Library;
 use crate::pods::PodBuilder;
 use crate::render::SubmitOptions;
 use crate::step::Step;
-use crate::window_options::WindowOptions;
 
 #[derive(Parser)]
 struct Args {
@@ -188,8 +186,8 @@ struct Args {
     /// Write all files to DIR
     #[arg(long, value_name = "DIR", conflicts_with_all = ["file", "json"])]
     out: Option<PathBuf>,
-    /// With --out: keep the options of an earlier call that wrote to DIR, if there was one
-    #[arg(long, value_name = "DIR", requires = "out")]
+    /// Stored units and DAGs pass it.
+    #[arg(long, hide = true)]
     earlier: Option<PathBuf>,
     /// Print all files as records
     #[arg(long, conflicts_with = "file")]
@@ -325,8 +323,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         };
     }
 
-    let options = WindowOptions::choose(args, &document)?;
-    let step = Step::new(&document, &args.step, options.late_rule, options.time_unit, &context)?;
+    let step = Step::new(&document, &args.step, args.late, args.time_unit, &context)?;
     let job = Job::new(&document, &args.step, step.config.clone());
     let Some(sample) = &args.check_run else { return write_files(args, &document, job, out) };
     let native_results = check::run_native(&step, sample)?;
@@ -348,19 +345,17 @@ fn name_requirements(pods @ PodBuilder { name, job, .. }: &PodBuilder) {
     }
 }
 
-/// Writes the job, and the submit script of `earlier`.
-fn write_with_earlier_script(job: &Job, earlier: &Path, dir: &Path) -> cli::Result<()> {
-    let script_name = format!("{}.sh", job.name);
-    let script_path = earlier.join(&script_name);
-    let script = std::fs::read(&script_path).context(format!("reading {}", script_path.display()))?;
-
-    std::fs::create_dir_all(dir).context(format!("writing {}", dir.display()))?;
-    for (name, content) in [(script_name, script), (format!("{}.py", job.name), job.python().into_bytes())] {
-        let target = dir.join(name);
-        files::replace(&target, &content, &Attributes::mode(0o755))
-            .context(format!("writing {}", target.display()))?;
+/// A step that has run from such files has its checkpoint elsewhere, and must not start without it.
+fn refuse_earlier_files(args: &Args, job: &Job) -> cli::Result<()> {
+    let script = args.earlier.as_ref().map(|directory| directory.join(format!("{}.sh", job.name)));
+    match script {
+        Some(path) if path.exists() => Err(Error::invalid(
+            format!("reading {}", path.display()),
+            "a step no longer runs from such files",
+        )
+        .hint("put the place of its checkpoint into `spark.checkpoints`, and remove them")),
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &mut Out) -> cli::Result {
@@ -369,11 +364,8 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
     let checkpoint = checkpoint.unwrap_or_else(|| format!("file:/var/lib/bareplane/{}", job.name));
     let (default_image, workload) =
         (document.spark.image(), document.workloads.get(&args.step).cloned().unwrap_or_default());
-    if let Some((earlier, dir)) = args.earlier.as_ref().zip(args.out.as_ref())
-        && earlier.join(format!("{}.sh", job.name)).exists()
-    {
-        return write_with_earlier_script(&job, earlier, dir).map(|()| Answer::Yes);
-    }
+    refuse_earlier_files(args, &job)?;
+
     let had_s3_library = job.libraries.contains(&Library::S3);
     job.libraries.extend(checkpoint.starts_with("s3a:").then_some(Library::S3));
     let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;

@@ -263,7 +263,7 @@ struct LoadArgs {
     #[arg(long, value_name = "COLUMN", value_delimiter = ',')]
     key: Vec<String>,
     /// Column that tells which of two rows with the same key is newer (Redshift)
-    #[arg(long, visible_alias = "newer-by", value_name = "COLUMN")]
+    #[arg(long, value_name = "COLUMN")]
     version_field: Option<String>,
     /// IAM role to read S3 with: its ARN, or `default` (Redshift)
     #[arg(long, value_name = "ARN")]

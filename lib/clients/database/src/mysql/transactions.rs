@@ -3,7 +3,6 @@
 //! `NOW()` is the start of a statement, and `InnoDB` knows a transaction only from its first access to a table. So
 //! both count.
 
-use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use streaming_records::{OpenTransaction, TransactionStage};
@@ -154,7 +153,7 @@ impl TransactionWatch for Watch {
         // In this order, a statement that starts a transaction is in at least one list.
         let statements = self.list_statements()?;
         for attempt in 1..=MAX_CACHE_ATTEMPTS {
-            let token = RandomState::new().hash_one(attempt);
+            let token = getrandom::u64().expect("the system has random numbers");
             if let Some(transactions) = self.list_transactions(token)? {
                 return Ok([transactions, statements].concat());
             }

@@ -1,7 +1,6 @@
 //! The connection settings that a URL describes.
 
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -188,8 +187,7 @@ impl Server {
     pub(crate) fn ordered_hosts(&self) -> Vec<&Host> {
         let mut hosts: Vec<_> = self.hosts.iter().collect();
         if self.is_load_balanced {
-            let random = RandomState::new();
-            hosts.sort_by_key(|host| random.hash_one(host.to_string()));
+            hosts.sort_by_cached_key(|_| getrandom::u32().unwrap_or_default());
         }
         hosts
     }

@@ -119,7 +119,6 @@ impl Default for Roll {
 /// A sink that loads the rows of a lake or a capture into an analytical database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
 #[serde(deny_unknown_fields)]
 pub struct Warehouse {
     /// The step's name: an RFC 1123 label.
@@ -190,7 +189,6 @@ pub enum OnEmpty {
 /// A sink that writes to a key-value or document store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
 #[serde(deny_unknown_fields)]
 pub struct Nosql {
     /// The step's name: an RFC 1123 label.

@@ -1,7 +1,5 @@
 //! Decodes endpoints, logins, monitoring, logging, add-ons and image updates.
 
-use std::num::NonZeroU32;
-
 use yaml::{Field, Value};
 
 use crate::alerting::{AREAS, Heartbeat, Route, WebhookFormat, WorkingHours};
@@ -354,11 +352,8 @@ pub(super) fn duration(field: &Field) -> Option<String> {
 }
 
 fn size(field: &Field) -> Option<String> {
-    let is_size = |text: &str| {
-        let number = text.strip_suffix("MiB").or(text.strip_suffix("GiB"));
-        number.is_some_and(|number| !number.starts_with('+') && number.parse::<NonZeroU32>().is_ok())
-    };
-    checked_text(field, is_size, "a size in MiB or GiB, such as 8GiB")
+    let is_size = |text: &str| text.parse::<units::Size>().is_ok_and(|size| size.bytes >= 1 << 20);
+    checked_text(field, is_size, "a size of at least 1MiB, such as 8GiB").map(|text| text.replace(' ', ""))
 }
 
 fn sha256(field: &Field) -> Option<String> {

@@ -122,22 +122,6 @@ fn is_data(rows: &[Row]) -> bool {
     })
 }
 
-/// Returns whether the first of `rows` has only units, such as `kg` or `EUR`, above columns of numbers.
-pub(crate) fn starts_with_units(rows: &[Row]) -> bool {
-    let [first, later_rows @ ..] = rows else { return false };
-    let is_unit = |(index, value): (usize, &str)| {
-        let mut below =
-            later_rows.iter().take(COMPARED_ROWS).map(|row| row.cell(index)).filter(|cell| !cell.is_empty());
-        value.chars().count() <= 12
-            && Class::of(value) == Class::Text
-            && !super::cell::is_null(value.as_bytes())
-            && super::number::non_finite(value.as_bytes()).is_none()
-            && below.clone().count() >= 2
-            && below.all(|cell| matches!(Class::of(cell), Class::Number | Class::Date))
-    };
-    first.cells.len() > 1 && first.values().all(is_unit)
-}
-
 #[inline]
 pub(crate) fn is_total_label(cell: &[u8]) -> bool {
     matches!(cell, [b'T' | b't' | b'S' | b's' | b'G' | b'g', ..]) && {

@@ -1,12 +1,11 @@
 //! Converts CSV and TSV to JSON lines.
 //!
-//! The first [`SAMPLE_BYTES`] decide the encoding, the dialect, the header and the type of each column. A later
+//! The first [`SAMPLE_BYTES`] decide the dialect, the header and the type of each column. A later
 //! row that contradicts them is an [`crate::InvalidRow`]: it never changes what earlier rows meant.
 
 mod cell;
 mod comment;
 mod date;
-mod encoding;
 mod header;
 mod infer;
 mod number;
@@ -23,8 +22,6 @@ pub use date::DateOrder;
 pub use number::DecimalMark;
 use typed_json::Columns;
 
-use self::comment::Comments;
-use self::encoding::Transcoder;
 use self::infer::Heading;
 use self::sample::{Row, Sample};
 use self::split::{Dialect, Field};
@@ -48,8 +45,8 @@ pub struct CsvOptions {
     pub separator: Option<u8>,
     /// The character around fields, or [`CsvOptions::NO_QUOTE`].
     pub quote: Option<u8>,
-    /// The encoding of text that is not UTF-16.
-    pub encoding: Option<&'static encoding_rs::Encoding>,
+    /// The encoding of text without a byte order mark.
+    pub encoding: Option<&'static text_input::Encoding>,
     /// The line of the header, from 1.
     pub header_line: Option<usize>,
     /// The names of the columns. Without `header_line`, the file then has no header.
@@ -99,7 +96,6 @@ pub(crate) fn is_table(text: &[u8], is_complete: bool) -> bool {
 
 /// A streaming converter from CSV to JSON lines.
 pub(crate) struct CsvConverter {
-    transcoder: Transcoder,
     /// UTF-8 text, of which the first `position` bytes are converted.
     text: Vec<u8>,
     position: usize,
@@ -120,7 +116,8 @@ pub(crate) struct CsvConverter {
 pub(crate) struct Origin {
     /// The separator of a file with a single column.
     pub(crate) default_separator: u8,
-    pub(crate) is_utf16: bool,
+    /// Whether the file is in another encoding than UTF-8.
+    pub(crate) is_transcoded: bool,
     /// Whether the head is all of the file.
     pub(crate) is_complete: bool,
 }
@@ -129,17 +126,18 @@ impl CsvConverter {
     /// Examines `head`, the start of a file. Returns the converter and the types of the columns, and adds what
     /// it leaves out to `notes`.
     pub(crate) fn new(
-        mut head: Vec<u8>,
+        head: Vec<u8>,
         origin: Origin,
         options: &CsvOptions,
         notes: &mut Vec<String>,
     ) -> Result<(Self, Columns), Error> {
-        let mut transcoder =
-            if origin.is_utf16 { Transcoder::Utf8 } else { Transcoder::new(options.encoding) };
-        transcoder.convert(&mut head, 0, origin.is_complete)?;
         // The sample must not depend on how the input was cut into reads.
         let text = &head[..head.len().min(SAMPLE_BYTES)];
         let is_complete = origin.is_complete && head.len() < SAMPLE_BYTES;
+        if options.encoding.is_none() {
+            require_utf8(text)?;
+        }
+
         let mut sample = Sample { text, is_complete, start: 0, first_line: 1, quote: options.quote };
         let declared_separator = sample.take_separator_line();
         sample.skip_to_line(options.header_line.unwrap_or_default());
@@ -150,15 +148,14 @@ impl CsvConverter {
         // Where the decimal mark is a comma, spreadsheets use semicolons, or tabs in one of their own encodings.
         let expects_point = match dialect.separator {
             b';' => false,
-            b'\t' => !origin.is_utf16 && !transcoder.is_legacy(),
+            b'\t' => !origin.is_transcoded,
             _ => true,
         };
         let (layout, position, empty_columns) = examine(sample, dialect, expects_point, options, notes)?;
         let column =
             |(heading, kind): (&Heading, &cell::Kind)| Some((heading.name.clone(), kind.column_type()?));
         let columns = layout.headings.iter().zip(&layout.kinds).filter_map(column).collect();
-        let converter = Self {
-            transcoder,
+        let mut converter = Self {
             text: head,
             position,
             is_eof: origin.is_complete,
@@ -169,6 +166,7 @@ impl CsvConverter {
             writer: RowWriter::new(layout),
             chunk: vec![0; CHUNK_BYTES],
         };
+        converter.note_invalid_bytes();
         Ok((converter, columns))
     }
 
@@ -213,16 +211,35 @@ impl CsvConverter {
             return Err(Error::new(reason).hint("look for a quote that is not closed").into());
         }
         // An incomplete record is split again after each call, so a long one must grow in large steps.
-        let (start, min_len) =
-            (self.text.len(), if self.text.len() > CHUNK_BYTES { self.text.len() * 5 / 4 } else { 0 });
+        let min_len = if self.text.len() > CHUNK_BYTES { self.text.len() * 5 / 4 } else { 0 };
         loop {
             let length = input.read(&mut self.chunk)?;
             self.text.extend_from_slice(&self.chunk[..length]);
             self.is_eof = length == 0;
             if length < self.chunk.len() || self.text.len() >= min_len {
-                return Ok(self.transcoder.convert(&mut self.text, start, self.is_eof)?);
+                self.note_invalid_bytes();
+                return Ok(());
             }
         }
+    }
+
+    /// Validates all buffered text at once, so that the writer need not validate each field.
+    fn note_invalid_bytes(&mut self) {
+        let result = simdutf8::compat::from_utf8(&self.text);
+        self.writer.has_invalid_bytes = result.is_err_and(|error| self.is_eof || error.error_len().is_some());
+    }
+}
+
+/// Refuses a sample in a legacy encoding. Its last character may be cut off.
+fn require_utf8(text: &[u8]) -> Result<(), Error> {
+    match std::str::from_utf8(text) {
+        Err(error) if error.error_len().is_some() => {
+            let line = memchr::memchr_iter(b'\n', &text[..error.valid_up_to()]).count() + 1;
+            Err(Error::new(format!("line {line} is not UTF-8")).hint(
+                "name its encoding, such as --encoding windows-1252 or windows-1250, or save it as CSV UTF-8",
+            ))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -239,7 +256,6 @@ fn examine(
     let has_header = options.column_names.is_empty() || options.header_line.is_some();
     let (mut position, mut first_line, mut header_text) = (sample.start, sample.first_line, Vec::new());
     let mut headings = header::headings(&options.column_names);
-    let mut has_leading_comment = false;
     if let Some(line) = options.header_line.filter(|line| rows.first().is_none_or(|row| row.line != *line)) {
         return Err(Error::new(format!("line {line} has no header")).hint("check --header-line"));
     }
@@ -266,18 +282,15 @@ fn examine(
         while header_text.pop_if(|byte| matches!(byte, b'\n' | b'\r')).is_some() {}
         (position, first_line) = (header.next, header.next_line);
         let header_cells = header.cells.clone();
-        has_leading_comment = rows[..index].iter().any(|row| row.has_comment_mark);
         rows.drain(..=index);
         rows.retain(|row| row.cells != header_cells);
-        if options.header_line.is_none() && header::starts_with_units(&rows) {
-            let units = rows.remove(0);
-            notes.push(format!("line {} is left out: it has the units of the columns", units.line));
-            (position, first_line) = (units.next, units.next_line);
-        }
     }
     check_headings(&headings, options)?;
     rows.pop_if(|row| sample.is_complete && header::is_totals(&row.cells));
-    let comments = Comments::take_from(&mut rows, headings.len(), has_leading_comment);
+    // A comment with separators must not turn the columns into text. It then is an invalid row, with a message.
+    if !rows.iter().all(|row| row.has_comment_mark) {
+        rows.retain(|row| !row.has_comment_mark);
+    }
     // The cells of a ragged row may be in the wrong columns.
     let named_count = headings.iter().rposition(|heading| !heading.is_unnamed).map_or(0, |last| last + 1);
     rows.retain(|row| {
@@ -290,7 +303,7 @@ fn examine(
         (0..headings.len()).filter(is_empty).map(|index| headings[index].name.clone()).collect();
     let layout = Layout {
         dialect,
-        comments,
+        may_end_with_totals: options.header_line.is_none(),
         kinds: infer::column_kinds(&headings, &rows, options, expects_point, notes)?,
         headings,
         header: header_text,

@@ -118,11 +118,19 @@ fn encodings_give_the_same_rows() {
     let utf16: Vec<u8> =
         "\u{feff}id\tname\r\n1\tAnn\r\n2\tBö\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read(utf16), ANN_AND_BO);
-    assert_eq!(read(b"id;name\n1;Ann\n2;B\xf6\n"), ANN_AND_BO);
-    let cyrillic = b"id;name\n1;\xcc\xee\xf1\xea\xe2\xe0\n";
-    assert!(read(cyrillic).contains("neither UTF-8 nor Windows-1252: name its encoding"));
-    let options = CsvOptions { encoding: Some(encoding_rs::WINDOWS_1251), ..CsvOptions::default() };
-    assert_eq!(read_with(cyrillic, options), "\n{\"id\":1,\"name\":\"Москва\"}\n");
+    let polish = b"id;name\n1;\xa3\xf3d\x9f\n";
+    assert!(read(polish).starts_with("error: line 2 is not UTF-8: name its encoding, such as --encoding"));
+    let named = |label: &str| CsvOptions {
+        encoding: crate::Encoding::for_label(label.as_bytes()),
+        ..CsvOptions::default()
+    };
+    assert_eq!(read_with(polish, named("windows-1250")), "\n{\"id\":1,\"name\":\"Łódź\"}\n");
+    assert_eq!(read_with(polish, named("utf-8")), "\n!column name: not UTF-8\n");
+    assert_eq!(read_with("\u{feff}id,name\n1,Ann\n2,Bö\n", named("windows-1250")), ANN_AND_BO);
+
+    let unmarked: Vec<u8> = "id,name\n1,Ann\n2,Bö\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert!(read(&unmarked).contains("UTF-16 without a byte order mark"));
+    assert_eq!(read_with(unmarked, named("utf-16le")), ANN_AND_BO);
 }
 
 #[test]
@@ -149,21 +157,32 @@ fn quotes_inside_of_fields_are_kept() {
 }
 
 #[test]
-fn titles_units_and_totals_are_left_out_and_named() {
-    let output = read(
-        "Sales,,\n# from: shop\nExported:,2026-01-31,\nid,name,weight\n,,kg\n1,Ann,2\n2,Bo,3\nTotal,,5\n,,\n",
-    );
+fn titles_and_totals_are_left_out_and_named() {
+    let output =
+        read("Sales,,\n# from: shop\nExported:,2026-01-31,\nid,name,weight\n1,Ann,2\n2,Bo,3\nTotal,,5\n,,\n");
     assert_eq!(
         output.trim_start(),
         "{\"id\":1,\"name\":\"Ann\",\"weight\":2}\n{\"id\":2,\"name\":\"Bo\",\"weight\":3}\n\
          note: the header is line 4; the lines above it are left out\n\
-         note: line 5 is left out: it has the units of the columns\n\
-         note: line 8 is left out: it has the totals of the table\n"
+         note: line 7 is left out: it has the totals of the table\n"
     );
     assert_eq!(
         read("firm,n\nTotal,1\nShell,2\n"),
         "\n{\"firm\":\"Total\",\"n\":1}\n{\"firm\":\"Shell\",\"n\":2}\n"
     );
+}
+
+#[test]
+fn no_row_that_could_be_data_is_left_out() {
+    let row_count = |text: &str| read(text).lines().filter(|line| line.starts_with('{')).count();
+    assert_eq!(row_count("temp,hum\nERR,ERR\n21.5,40\n21.7,41\n"), 3);
+    assert_eq!(row_count("# staff\nname,town\n# 1,Oslo\nAnn,Rome\n"), 2);
+    assert!(read("order,n\n# 1001,1\n1002,2\n").contains("!column order: `# 1001` is not a number"));
+
+    let firms = "firm,town,n\nShell,Haag,1\nTotal,,2\n";
+    assert!(read(firms).ends_with("!it may have the totals of the table\n"));
+    let options = CsvOptions { header_line: Some(1), ..CsvOptions::default() };
+    assert!(read_with(firms, options).contains(r#"{"firm":"Total","town":null,"n":2}"#));
 }
 
 #[test]
@@ -176,16 +195,12 @@ fn comments_are_left_out_and_named() {
     for text in [
         "# exported by the shop, do not edit\nid,name\n1,Ann\n2,Bö\n",
         "#version,3\n#source,shop\nid,name\n1,Ann\n2,Bö\n",
-        "id,name\n1,Ann\n# second page\n#\n#end of May\n2,Bö\n",
-        "id,name\n# north, then south\n1,Ann\n2,Bö\n# 2 rows, 0 errors\n",
+        "id,name\n1,Ann\n# second page\n#\n2,Bö\n",
         "# a, b\n# c, d\n# e, f\n# g, h\nid;name\n1;Ann\n# i, j\n2;Bö\n",
     ] {
         assert_eq!(rows(text), ANN_AND_BO.trim(), "{text}");
     }
-    assert_eq!(
-        rows("# staff, by town\nname,town\n# north, too\nAnn,Oslo\n"),
-        r#"{"name":"Ann","town":"Oslo"}"#
-    );
+    assert_eq!(rows("# staff, by town\nname,town\n# north\nAnn,Oslo\n"), r#"{"name":"Ann","town":"Oslo"}"#);
     assert_eq!(rows("# run 7,final\n# x,y\n1,2\n3,4\n").lines().next(), Some(r##"{"# x":1,"y":2}"##));
 }
 
@@ -332,7 +347,7 @@ fn a_row_that_contradicts_the_sample_is_invalid() {
             "!column a: `007` is not a number but a code",
             "!column a: `1.234` is ambiguous: it may have a fraction or a thousands separator",
             r#"{"a":1.5,"b":1,"cccccccccc":"x"}"#,
-            r#"{"a":1234,"b":1,"cccccccccc":"ä"}"#,
+            "!column cccccccccc: not UTF-8",
         ]
     );
 }

@@ -23,9 +23,10 @@ struct Column {
 }
 
 /// The settings of a [`RowWriter`].
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct Layout {
     pub(crate) dialect: Dialect,
-    pub(crate) comments: Comments,
+    pub(crate) may_end_with_totals: bool,
     pub(crate) headings: Vec<Heading>,
     pub(crate) kinds: Vec<Kind>,
     /// The text of the header, to recognize it where files were concatenated.
@@ -38,9 +39,13 @@ pub(crate) struct Layout {
 }
 
 /// Converts the records after the header.
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct RowWriter {
     pub(crate) dialect: Dialect,
     pub(crate) comments: Comments,
+    /// Whether the text is not all UTF-8.
+    pub(crate) has_invalid_bytes: bool,
+    may_end_with_totals: bool,
     columns: Vec<Column>,
     /// The number of fields that a record must have.
     min_fields: usize,
@@ -56,8 +61,17 @@ struct HeldTotals {
     line: usize,
     /// Its output, and that of the empty rows after it.
     output: Vec<u8>,
-    /// Whether it could not be a row of data.
-    is_certain: bool,
+    kind: TotalsKind,
+}
+
+/// How much a last row with a label such as `Total` looks like data.
+enum TotalsKind {
+    /// It does not fit the columns.
+    Certain,
+    /// It fits, but lacks the texts of other rows. Holds its text.
+    Ambiguous(Vec<u8>),
+    /// It has a value in each column of text.
+    Unlikely,
 }
 
 impl RowWriter {
@@ -72,7 +86,9 @@ impl RowWriter {
         };
         Self {
             dialect: layout.dialect,
-            comments: layout.comments,
+            comments: Comments::default(),
+            has_invalid_bytes: false,
+            may_end_with_totals: layout.may_end_with_totals,
             columns: layout.headings.into_iter().zip(layout.kinds).map(column).collect(),
             min_fields: if layout.pads_short_rows { 0 } else { used_count },
             header: layout.header,
@@ -102,11 +118,15 @@ impl RowWriter {
         // DOS ends a file with Ctrl-Z.
         let is_data = (record.is_malformed || fields.iter().any(has_value))
             && raw.strip_prefix("\u{feff}".as_bytes()).unwrap_or(raw) != self.header
-            && raw != b"\x1a"
-            && !(raw.starts_with(b"#") && self.is_comment(text, raw, record, fields));
+            && raw != b"\x1a";
+        let is_comment =
+            fields.len() == 1 && self.min_fields > 1 && comment::has_mark(raw, self.dialect.separator);
         let line = self.line;
         self.line += 1 + record.inner_line_breaks;
-        if !is_data {
+        if is_comment {
+            self.comments.add(line);
+        }
+        if is_comment || !is_data {
             let out = self.held_totals.as_mut().map_or(out, |held| &mut held.output);
             return out.resize(out.len() + 1 + record.inner_line_breaks, b'\n');
         }
@@ -134,33 +154,35 @@ impl RowWriter {
                 let lacks_text = |(column, field): (&Column, &Field)| {
                     !matches!(column.kind, Kind::Number { .. } | Kind::Unused) && !has_value(field)
                 };
-                let is_certain = result.is_err() || self.columns.iter().zip(fields).any(lacks_text);
-                self.held_totals = Some(HeldTotals { line, output: out.split_off(row_start), is_certain });
+                let kind = if result.is_err() {
+                    TotalsKind::Certain
+                } else if self.may_end_with_totals && self.columns.iter().zip(fields).any(lacks_text) {
+                    TotalsKind::Ambiguous(raw.to_vec())
+                } else {
+                    TotalsKind::Unlikely
+                };
+                self.held_totals = Some(HeldTotals { line, output: out.split_off(row_start), kind });
             }
         }
     }
 
-    #[cold]
-    fn is_comment(&mut self, text: &[u8], raw: &[u8], record: &Record, fields: &[Field]) -> bool {
-        // A comment must not settle the decimal mark or the date order of a column.
-        let kinds: Vec<Kind> = self.columns.iter().map(|column| column.kind).collect();
-        let is_valid = !record.is_malformed && self.write_object(text, fields, &mut Vec::new()).is_ok();
-        self.columns.iter_mut().zip(kinds).for_each(|(column, kind)| column.kind = kind);
-        let is_short =
-            fields.len() < self.columns.iter().filter(|column| column.kind != Kind::Unused).count();
-        let is_ragged = is_short || self.check_field_count(text, fields).is_err();
-        let has_mark = comment::has_mark(raw, self.dialect.separator);
-        record.inner_line_breaks == 0 && self.comments.observe(self.line, has_mark, is_valid, is_ragged)
-    }
-
     /// Ends the table. Returns a note if its last row has totals.
     pub(crate) fn finish(&mut self, out: &mut Vec<u8>) -> Option<String> {
-        let HeldTotals { line, output, is_certain } = self.held_totals.take()?;
-        if is_certain {
-            return Some(format!("line {line} is left out: it has the totals of the table"));
+        let HeldTotals { line, output, kind } = self.held_totals.take()?;
+        match kind {
+            TotalsKind::Certain => Some(format!("line {line} is left out: it has the totals of the table")),
+            TotalsKind::Ambiguous(text) => {
+                let reason =
+                    "it may have the totals of the table; remove it, or use --header-line N if it is a row";
+                InvalidRow { reason, text: &text }.write(out);
+                out.push(b'\n');
+                None
+            }
+            TotalsKind::Unlikely => {
+                out.extend_from_slice(&output);
+                Some(format!("line {line} is read as a row, but may have the totals of the table"))
+            }
         }
-        out.extend_from_slice(&output);
-        Some(format!("line {line} is read as a row, but may have the totals of the table"))
     }
 
     #[inline]
@@ -178,7 +200,9 @@ impl RowWriter {
             }
             copy(&column.key, 0, column.key_len, out);
             match column.kind {
-                Kind::Text | Kind::Unused if field.is_plain && !cell.is_empty() => {
+                Kind::Text | Kind::Unused
+                    if field.is_plain && !cell.is_empty() && !self.has_invalid_bytes =>
+                {
                     copy_string(text, field, out);
                 }
                 Kind::Text | Kind::Unused => match cell {
@@ -187,8 +211,9 @@ impl RowWriter {
                     [] | b"\\N" => out.extend_from_slice(b"null"),
                     _ => {
                         let content = self.dialect.content(text, field);
-                        let content = simdutf8::basic::from_utf8(&content)
-                            .map_err(|_| format!("column {}: not UTF-8", column.name))?;
+                        let content = simdutf8::basic::from_utf8(&content).map_err(|_| {
+                            format!("column {}: not UTF-8; --encoding names another encoding", column.name)
+                        })?;
                         ndjson::quote(content, out);
                     }
                 },

@@ -183,7 +183,7 @@ pub(super) fn san_setting(certificate: &str, name: &str) -> (String, String) {
 pub(super) fn is_equivalent(a: &str, b: &str) -> bool {
     let canonical = |value: &str| match value.parse::<f64>() {
         Ok(number) => Some(number.to_string()),
-        Err(_) => humantime::parse_duration(value).ok().map(|time| time.as_nanos().to_string()),
+        Err(_) => values::parse_duration(value).map(|time| time.as_nanos().to_string()),
     };
     a == b || canonical(a).is_some_and(|a| Some(a) == canonical(b))
 }

@@ -222,9 +222,7 @@ impl Layout {
                     (Some(Literal::Decimal(value)), _) => value.to_string(),
                     (Some(Literal::Bool(flag)), _) => flag.to_string(),
                     (Some(Literal::Text(text)), _) => text.clone(),
-                    (Some(Literal::Bytes(bytes)), _) => {
-                        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-                    }
+                    (Some(Literal::Bytes(bytes)), _) => data_encoding::HEXLOWER.encode(bytes),
                     (None, _) => "null".to_owned(),
                 };
                 format!("{}={}/", safe(&field.name), safe(&text))

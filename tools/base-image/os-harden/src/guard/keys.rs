@@ -211,9 +211,9 @@ fn is_revoked(key: &Key, list: &[u8]) -> bool {
             .iter()
             .any(|revoked| revoked.blob == key.blob);
     }
-    let to_hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let list_hex = to_hex(list);
-    list_hex.contains(&to_hex(&key.blob)) || list_hex.contains(&files::sha256_hex(&key.blob))
+    let list_hex = data_encoding::HEXLOWER.encode(list);
+    list_hex.contains(&data_encoding::HEXLOWER.encode(&key.blob))
+        || list_hex.contains(&files::sha256_hex(&key.blob))
 }
 
 fn accepts_certificates(session: &Session) -> bool {

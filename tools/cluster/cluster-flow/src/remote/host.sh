@@ -125,15 +125,16 @@ link() {
   echo '{"record":"linked"}'
 }
 
-# find_step ID DIR: links the best node-step that runs here into the run's directory. A copied one may be for another
-# architecture, and an installed one of an earlier release.
+# find_step ID DIR VERSION: links the first node-step that runs here into the run's directory. A copied one may be for
+# another architecture.
 find_step() {
-  local path help found="" is_current=false is_beside=false
+  local path version found="" is_current=false is_beside=false
   create "$1"
-  for path in {"$2","$DIR/bin"}/node-step $(PATH=$PATH:/usr/local/bin type -aP node-step); do
-    help=$("$path" --help 2>/dev/null) || continue
-    [[ $help != *--document* ]] || { found=$path is_current=true && break; }
-    found=${found:-$path}
+  for path in "$2/node-step" $(PATH=$PATH:/usr/local/bin type -aP node-step); do
+    version=$("$path" --version 2>/dev/null) || continue
+    found=$path
+    [ "$version" != "node-step $3" ] || is_current=true
+    break
   done
   [ -n "$found" ] || [ ! -e "$DIR/bin/node-step" ] || {
     printf '%s\n' "no node-step runs on this host ($(uname -m)), in $2 or the PATH" "hint: install this release of Bareplane there" >&2

@@ -43,7 +43,7 @@ struct NodeStep {
     host: String,
     /// Whether it is in the directory of the other commands.
     is_beside: bool,
-    /// Whether it takes the run's document and directory.
+    /// Whether it is of this release.
     is_current: bool,
 }
 
@@ -123,7 +123,10 @@ impl Run {
             self.copy_programs(hosts, location, &command.commands)?;
         }
         if matches!(command.program, Program::NodeStep { .. }) {
-            self.find_node_step(hosts, &self.dir_of(location))?;
+            let outdated = self.find_node_step(hosts, &self.dir_of(location))?;
+            if let Some(name) = outdated.names().next() {
+                return self.refuse(2, format!("{name} has no node-step of this release: install it there"));
+            }
         }
         Ok(())
     }
@@ -186,22 +189,11 @@ impl Run {
         Ok(records)
     }
 
-    /// Finds a node-step that runs on each host. One with the commands of an earlier release borrows the local one.
-    /// Returns the hosts that still have no current one.
+    /// Finds a node-step that runs on each host. Returns the hosts that have none of this release.
     pub(crate) fn find_node_step(&mut self, hosts: &Hosts, commands_dir: &str) -> Outcome<Hosts> {
-        let mut hosts = self
-            .available(hosts)
-            .filter(|host| !self.host_dirs.programs.node_steps.contains_key(host.name()));
-        hosts = self.probe_node_step(&hosts, commands_dir)?;
-        if self.options.commands.is_some() && self.system.find("node-step").is_some() {
-            self.lend_programs(&hosts, &["node-step"])?;
-            hosts = self.probe_node_step(&hosts, commands_dir)?;
-        }
-        Ok(hosts)
-    }
-
-    fn probe_node_step(&mut self, hosts: &Hosts, commands_dir: &str) -> Outcome<Hosts> {
-        let command = self.in_host_dir(hosts, "find_step").arg(commands_dir);
+        let known = &self.host_dirs.programs.node_steps;
+        let hosts = &self.available(hosts).filter(|host| !known.contains_key(host.name()));
+        let command = self.in_host_dir(hosts, "find_step").arg(commands_dir).arg(env!("CARGO_PKG_VERSION"));
         let found: Vec<NodeStep> = self.script_records(hosts, &command, "node-step")?;
         let outdated =
             hosts.named(found.iter().filter(|step| !step.is_current).map(|step| step.host.as_str()));

@@ -60,7 +60,6 @@ fn with_cluster_keys(keys: &str) -> String {
 fn a_verb_or_an_option_makes_a_plan_and_the_last_value_counts() {
     for (line, is_plan) in [
         ("plan f", true),
-        ("f --plan", true),
         ("plan --platform=f", true),
         ("apply f", false),
         ("f", false),
@@ -88,7 +87,7 @@ fn invalid_command_lines_are_refused_before_any_command() {
         "cluster-up other",
         "cluster-up --key",
         "cluster-up --part=",
-        "cluster-up --plan=yes",
+        "cluster-up --plan",
         "cluster-up --max-unavailable 101%",
         "cluster-renew --force",
         "cluster-renew --within 30d;true",

@@ -185,7 +185,7 @@ impl History {
                 "{record:?}"
             );
         }
-        let plan = self.run(document, &format!("{UP} --plan"), None);
+        let plan = self.run(document, &format!("{UP} plan"), None);
         assert!(!plan.output.text.contains("change"), "{}", plan.output.text);
         self.past.push((document.clone(), cluster));
         true
@@ -240,8 +240,7 @@ impl History {
                 *record = record.replace(&crate::lock::operator(), "ada@desk");
             }
         }
-        let refused =
-            colleagues.run(&stale.to_string(), &format!("{UP} --plan --select role=lb --part hosts"));
+        let refused = colleagues.run(&stale.to_string(), &format!("{UP} plan --select role=lb --part hosts"));
         let summary = refused.summary();
         assert_eq!(summary.contains("taken-back"), !platform::changes(&new, &old).is_empty(), "{summary}");
         self.apply_whole(&stale);

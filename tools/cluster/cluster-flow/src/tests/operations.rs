@@ -26,7 +26,7 @@ pub(super) fn draw(label: &str, limit: usize) -> usize {
 
 fn assert_plan_writes_nothing(lab: &Lab, document: &str, line: &str) -> u8 {
     let before = lab.site.borrow().clone();
-    let status = lab.run(document, &format!("{line} --plan")).status;
+    let status = lab.run(document, &format!("{line} plan")).status;
     let after = lab.site.borrow();
     assert_eq!((&before.cluster, &before.journal), (&after.cluster, &after.journal));
     status

@@ -5,7 +5,7 @@ use std::time::Duration;
 use platform::Host;
 
 use super::{Roll, SETTLE_TIMEOUT, Schedule};
-use crate::failure::{Failure, Kind, Result, UNREACHABLE};
+use crate::failure::{Result, UNREACHABLE};
 use crate::forecast::{self, NodeFinding, Turns};
 use crate::operation::Reboot;
 use crate::protocol::{ApiRequest, HostState, NodePods, Request};
@@ -28,7 +28,7 @@ impl Roll<'_> {
         let findings = loop {
             let request = ApiRequest::Forecast(turns.clone());
             let findings: Vec<NodeFinding> =
-                self.cluster.retry(timeout, || self.cluster.api("", &request)).map_err(with_release_hint)?;
+                self.cluster.retry(timeout, || self.cluster.api("", &request))?;
             // The roll skips a dead worker, so its pods stop nothing.
             let mut blocked: Vec<_> = findings
                 .iter()
@@ -68,17 +68,7 @@ impl Roll<'_> {
             return Ok(Vec::new());
         };
         let request = ApiRequest::Pods { node: node.to_owned(), workloads: None, pod_selector: None };
-        let pods = self.cluster.retry(SETTLE_TIMEOUT, || self.cluster.api("", &request));
-        let pods: NodePods = pods.map_err(with_release_hint)?;
+        let pods: NodePods = self.cluster.retry(SETTLE_TIMEOUT, || self.cluster.api("", &request))?;
         Ok(pods.workloads.iter().filter_map(Workload::baseline).collect())
-    }
-}
-
-/// The agent of an earlier release rejects the requests about pods.
-fn with_release_hint(failure: Failure) -> Failure {
-    if failure.kind == Kind::Invalid {
-        failure.or_hint("install this release of node-roll on the control planes")
-    } else {
-        failure
     }
 }

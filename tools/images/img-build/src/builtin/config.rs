@@ -180,8 +180,7 @@ fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, dockerfi
     let mut check = Map::from_iter([("Test".to_owned(), test)]);
     for (flag, text) in &instruction.flags {
         let text = text.trim_matches(['"', '\'']);
-        let nanoseconds =
-            humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
+        let nanoseconds = values::parse_duration(text).and_then(|time| u64::try_from(time.as_nanos()).ok());
         let (key, value) = match flag.as_str() {
             "interval" => ("Interval", nanoseconds),
             "timeout" => ("Timeout", nanoseconds),

@@ -1,7 +1,5 @@
 //! Creates, updates and deletes named objects of Zabbix. A change names its fields, but never their values.
 
-use std::io::Read;
-
 use cli::{Context, Error, Result};
 use records::{Action, Change};
 use serde_json::{Value, json};
@@ -47,9 +45,7 @@ fn role_and_password(server: &Server) -> Result<Value> {
         .first()
         .ok_or_else(|| Error::invalid("creating a user", "Zabbix has no role of the type user"))?;
     let mut random = [0; 33];
-    std::fs::File::open("/dev/urandom")
-        .and_then(|mut source| source.read_exact(&mut random))
-        .context("creating a password")?;
+    getrandom::fill(&mut random).unavailable("creating a password")?;
     Ok(
         json!({"roleid": role["roleid"], "passwd": format!("aA1-{}", data_encoding::HEXLOWER.encode(&random))}),
     )

@@ -19,9 +19,10 @@ const FULL_PERCENT: u8 = 98;
 /// Reports that no control plane has a CA, as before cluster-up.
 pub(super) fn judge_existence(survey: &Survey, report: &mut Report) {
     let is_new = |host: &platform::Host| {
-        survey.probes.get(&host.name, "ages").is_complete()
-            && survey.age(&host.name, "ca").is_none()
-            && !survey.probes.get(&host.name, "nodes").has_result()
+        let probe = |name| survey.probes.get(&host.name, name);
+        let lacks_ca = probe("no-ca").has_result()
+            || probe("ages").is_complete() && survey.age(&host.name, "ca").is_none();
+        lacks_ca && !probe("nodes").has_result()
     };
     if survey.scope == Scope::Everything && survey.platform.control_planes().all(is_new) {
         let (why, next) = (

@@ -247,27 +247,24 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
         zabbix::summary(host, name, notices.first().map(|worst| worst.is_urgent), &result.summary());
     let (items, options) =
         (ProblemItems::OF_CHECKS, args.options.iter().map(String::as_str).collect::<Vec<_>>());
-    let send = |timeout, values: &[Value]| zabbix::send(&args.server, &options, timeout, values);
-    // A template of an earlier release lacks this rule, and raises one problem for the summary.
-    let lacks_rule =
-        send(Duration::ZERO, &[items.discovery(host, &notices)]).is_ok_and(|delivery| !delivery.is_complete);
-    let mut open: BTreeSet<_> =
-        notices.iter().filter(|_| !lacks_rule).map(|notice| notice.id.clone()).collect();
+    let discovery = items.discovery(host, &notices);
+    let mut open: BTreeSet<_> = notices.iter().map(|notice| notice.id.clone()).collect();
     if !result.is_complete() {
         open.extend(earlier.iter().cloned());
     }
     // The problems are saved before they are sent, so that a later run ends them.
     let is_saved = update_open(&open_file, &open, &BTreeSet::new()).is_ok();
     let ended = &earlier - &open;
-    let triggers = if is_saved && !lacks_rule { Triggers::Silence } else { Triggers::All };
+    let triggers = if is_saved { Triggers::Silence } else { Triggers::All };
     if triggers == Triggers::All {
         notices.clear();
     }
-    let mut values = vec![zabbix::checks(host, checks.iter().map(String::as_str), triggers), summary];
+    let mut values =
+        vec![discovery, zabbix::checks(host, checks.iter().map(String::as_str), triggers), summary];
     values.extend(notices.iter().map(|notice| items.value(host, &notice.id, &notice.text)));
     values.extend(ended.iter().map(|id| items.value(host, id, "ok")));
-    let delivery =
-        send(if is_known && open.is_empty() { Duration::ZERO } else { DISCOVERY_TIMEOUT }, &values)?;
+    let timeout = if is_known && open.is_empty() { Duration::ZERO } else { DISCOVERY_TIMEOUT };
+    let delivery = zabbix::send(&args.server, &options, timeout, &values)?;
     delivery.messages.lines().for_each(cli::warn);
     delivery.refused.iter().try_for_each(|value| out.emit(value))?;
     if triggers == Triggers::Silence {

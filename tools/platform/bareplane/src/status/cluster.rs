@@ -62,6 +62,10 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     for host in &survey.platform.hosts {
         if let Some(failure) = survey.probes.hosts.get(&host.name).and_then(|probes| probes.failure.as_ref())
         {
+            if survey.probes.get(&host.name, "commands").is_not_installed() {
+                report.not_checked(&host.name, failure, &survey.args.remote.flow_line("cluster-up plan"));
+                continue;
+            }
             let login = survey.ssh(&host.name, "true");
             let finding = report.add(Status::Fail, UNREACHABLE, &host.name, failure, &login);
             finding.severity = Severity::Critical;

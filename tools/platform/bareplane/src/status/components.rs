@@ -4,34 +4,23 @@ use cluster_records::alarms::{CRASH_LOOP, JOB_FAILED};
 use platform::Role;
 use records::{Finding, Severity, Status};
 
+use super::Survey;
 use super::cluster::kubectl;
 use super::probes::Probe;
 use super::report::Report;
-use super::{Scope, Survey};
 use crate::remote::shell_line;
 
 /// The checks that have the name of a kind, and the target `NAMESPACE/NAME`.
 pub(super) const KINDS: [&str; 5] = ["deployment", "statefulset", "daemonset", "cronjob", "application"];
 
 pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
-    let (mut components, mut workloads) = (Report::new("components"), Report::new("workloads"));
+    let mut components = Report::new("components");
     let hosts = survey.reached(survey.platform.hosts.iter()).filter(|host| host.roles != [Role::Worker]);
-    let (outdated, current): (Vec<_>, Vec<_>) =
-        hosts.partition(|host| survey.probes.get(&host.name, "components").is_unsupported());
-    survey.results(outdated.into_iter(), "components", &mut components);
-    excuse_outdated(survey, &mut components);
-    let mut probes = survey.results(current.into_iter(), "components", &mut components);
+    let mut probes = survey.results(hosts, "components", &mut components);
     // If the API is away, the area says so already.
-    let has_lists = survey.observations("workloads").iter().any(|(_, probe)| probe.status == Some(0));
-    if !has_lists || !super::workloads::has_older_commands(survey) {
-        probes.extend(survey.cluster_result("objects", Probe::has_result, &mut Report::new("rollouts")));
-    } else {
-        probes.extend(survey.cluster_result("objects", Probe::has_result, &mut workloads));
-        if survey.is_unsupported("objects") {
-            excuse_outdated(survey, &mut workloads);
-        }
-    }
-    let mut findings = [components.findings, workloads.findings].concat();
+    probes.extend(survey.cluster_result("objects", Probe::has_result, &mut Report::new("rollouts")));
+
+    let mut findings = components.findings;
     let mut adopted = Report::new("components");
     adopted.adopt(probes.iter().flat_map(|(_, probe)| probe.records("finding")).collect(), |finding| {
         next_command(survey, finding)
@@ -58,13 +47,6 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
         // The state of a pod is the cause of its workload's, whereas a component follows its node.
         let position = if report.area == "rollouts" { 0 } else { report.findings.len() };
         report.findings.splice(position..position, own);
-    }
-}
-
-/// Makes warnings of the findings so far: hosts with the commands of an earlier release keep their status.
-fn excuse_outdated(survey: &Survey, report: &mut Report) {
-    if survey.scope == Scope::Everything {
-        report.findings.iter_mut().for_each(|finding| finding.status = Status::Warn);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Sends mail and HTTP requests with curl. Secrets go through its standard input and a private file, not its arguments.
+//! Sends mail with curl. Secrets go through its standard input and a private file, not its arguments.
 
 use std::io::Write;
 use std::path::Path;
@@ -6,7 +6,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use cli::{Context, Error, Result};
-use platform::Platform;
 use process::RunOptions;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -14,36 +13,13 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Options by their long names. A switch has an empty value.
 pub(super) type Options = Vec<(&'static str, String)>;
 
-pub(super) fn read_secret(path: &str) -> Result<String> {
-    Ok(std::fs::read_to_string(path).context(format!("reading {path}"))?.trim_end_matches('\n').to_owned())
-}
-
-/// Returns the options for a POST of JSON.
-pub(super) fn post(platform: &Platform, url: &str) -> Options {
-    let mut options =
-        vec![("url", url.trim().to_owned()), ("header", "Content-Type: application/json".to_owned())];
-    if let Some(proxy) = &platform.network.proxy {
-        options.extend([("proxy", proxy.url.clone()), ("noproxy", platform.no_proxy().join(","))]);
-    }
-    options
-}
-
-/// Sends a body of any size, and returns the response.
-pub(super) fn send(mut options: Options, body: &str, ca_file: &str, context: &str) -> Result<Vec<u8>> {
+/// Sends a message of any size. The CA file is used if it exists.
+pub(super) fn send(mut options: Options, message: &str, ca_file: &str, context: &str) -> Result<()> {
     // A full disk does not affect /run.
     let mut file = tempfile::NamedTempFile::new_in("/run").context(context)?;
-    file.write_all(body.as_bytes()).context(context)?;
-    let (path, is_mail) = (file.path().display(), options.iter().any(|(name, _)| *name == "mail-from"));
-    options.push(if is_mail {
-        ("upload-file", path.to_string())
-    } else {
-        ("data-binary", format!("@{path}"))
-    });
-    run(options, ca_file, context)
-}
+    file.write_all(message.as_bytes()).context(context)?;
+    options.push(("upload-file", file.path().display().to_string()));
 
-/// Returns the response. The CA file is used if it exists.
-pub(super) fn run(mut options: Options, ca_file: &str, context: &str) -> Result<Vec<u8>> {
     options.extend(Path::new(ca_file).exists().then(|| ("cacert", ca_file.to_owned())));
     let mut curl = Command::new("curl");
     curl.args(["--disable", "--silent", "--show-error", "--globoff", "--config", "-"]);
@@ -53,7 +29,7 @@ pub(super) fn run(mut options: Options, ca_file: &str, context: &str) -> Result<
     )
     .context(context)?;
     if output.exit.success() {
-        return Ok(output.stdout);
+        return Ok(());
     }
     Err(Error::unavailable(
         context,

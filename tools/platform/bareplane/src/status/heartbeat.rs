@@ -11,8 +11,9 @@ use cli::{Context, Error, Result};
 use platform::{Notify, Platform};
 use serde_json::{Value, json};
 
-use super::curl;
+use super::http::Endpoint;
 use super::probes::RATES_DIR;
+use super::watchdog::read_secret;
 use super::zabbix;
 
 const MAX_PAUSE: Duration = Duration::from_mins(4);
@@ -20,6 +21,8 @@ const MAX_PAUSE: Duration = Duration::from_mins(4);
 const REOPEN_PAUSE: Duration = Duration::from_secs(150);
 const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
 const CA_FILE: &str = "/etc/bareplane/agents/notify-zabbix-ca.crt";
+const TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 const CONTEXT: &str = "asking Zabbix's API";
 
 pub(super) enum Outage {
@@ -74,18 +77,17 @@ struct Api<'a> {
 
 impl Api<'_> {
     fn request(&self, method: &str, parameters: &Value, token: Option<&str>) -> Result<Vec<u8>> {
-        let (mut options, mut request) = (
-            curl::post(self.platform, &self.url),
-            json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}),
-        );
-        match token {
-            Some(token) if self.is_old => request["auth"] = token.into(),
-            Some(token) => options.push(("header", format!("Authorization: Bearer {token}"))),
-            None => {}
+        let mut request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters});
+        let mut bearer_token = token;
+        if self.is_old
+            && let Some(token) = bearer_token.take()
+        {
+            request["auth"] = token.into();
         }
-        // The body may have a password, so it goes into no file.
-        options.extend([("max-time", "5".to_owned()), ("data-raw", request.to_string())]);
-        curl::run(options, CA_FILE, CONTEXT)
+
+        let endpoint = Endpoint::new(self.platform, &self.url, CA_FILE, TIMEOUT)?;
+        let response = endpoint.post(request.to_string(), bearer_token);
+        response.and_then(|response| response.bytes(MAX_RESPONSE_BYTES)).unavailable(CONTEXT)
     }
 
     fn call(&self, method: &str, parameters: &Value, token: Option<&str>) -> Result<Value> {
@@ -106,8 +108,7 @@ impl Api<'_> {
             .context(CONTEXT)
             .and_then(|token| self.call("alert.get", &query, Some(&token)));
         if messages.is_err() {
-            let password =
-                platform::alerting::heartbeat_password(&curl::read_secret(PSK)?, files::sha256_hex);
+            let password = platform::alerting::heartbeat_password(&read_secret(PSK)?, files::sha256_hex);
             let token = self.call(
                 "user.login",
                 &json!({"username": self.platform.heartbeat_user(), "password": password}),

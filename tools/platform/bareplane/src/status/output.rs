@@ -40,7 +40,7 @@ pub(super) fn defect(name: &str, probe: &Probe) -> Option<String> {
     }
 }
 
-pub(super) fn unreadable(probe: &Probe, is_valid: &dyn Fn(&str) -> bool) -> Option<String> {
+fn unreadable(probe: &Probe, is_valid: &dyn Fn(&str) -> bool) -> Option<String> {
     let line = probe.lines.iter().find(|line| !is_valid(line))?;
     Some(format!("its output cannot be read: {line:.200}"))
 }
@@ -51,7 +51,7 @@ fn unexplained(probe: &Probe, is_cause: impl Fn(&Finding) -> bool) -> Option<Str
 }
 
 /// Whether a line has the form `tool: text` or `hint: text`.
-pub(super) fn is_message(line: &str) -> bool {
+fn is_message(line: &str) -> bool {
     line.split_once(": ").is_some_and(|(tool, _)| !tool.contains([' ', '"']))
 }
 

@@ -9,15 +9,17 @@ use cli::{Context, Result};
 use platform::{BmcKind, Platform};
 use platform_records::ProbeResult;
 use process::{ProcessExit, RunOptions};
+use quoting::shell_word;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::facts::Unit;
 use super::host::{Caller, Prober, Settings};
-use super::{StatusArgs, fallback, output};
+use super::{StatusArgs, output};
 use crate::catalog;
 use crate::remote::HostResult;
 
+const SCRIPT: &str = include_str!("../../templates/probe.sh");
 /// The time that is kept for ending the checks and printing.
 const CLOSING_TIME: Duration = Duration::from_millis(300);
 /// The number of control planes that check the whole cluster, so that any one may be down.
@@ -94,9 +96,9 @@ impl Probe {
         self.has_result() && self.defect.is_none()
     }
 
-    /// Whether the host lacks the command, or has one of a release without this check.
-    pub(super) fn is_unsupported(&self) -> bool {
-        self.status == Some(127) || self.status == Some(2) && self.problem().contains("reading arguments")
+    /// Whether the host lacks the command.
+    pub(super) fn is_not_installed(&self) -> bool {
+        self.status == Some(127)
     }
 
     /// Returns why the check has no result, or no complete one.
@@ -109,11 +111,6 @@ impl Probe {
         let message = self.lines.iter().rfind(|line| !line.starts_with('{') && !line.starts_with("hint: "));
         match (self.status, message) {
             (None, _) => "no result within the time limit".to_owned(),
-            (Some(127), Some(message)) => message
-                .split_once(": line ")
-                .and_then(|(_, rest)| rest.split_once(": "))
-                .map_or(&**message, |(_, rest)| rest)
-                .to_owned(),
             (Some(_), Some(message)) => message.clone(),
             (Some(status), None) => format!("the check ended with status {status}"),
         }
@@ -135,11 +132,7 @@ pub(super) struct HostProbes {
 impl From<&HostResult> for HostProbes {
     fn from(result: &HostResult) -> Self {
         let lines = result.stdout.iter().flat_map(|output| output.lines());
-        let mut probes = fallback::parse(lines.clone());
-        if probes.contains_key("units") {
-            // The script lacks this check.
-            probes.entry("machine".to_owned()).or_insert(Probe::passed(Vec::new()));
-        }
+        let mut probes = BTreeMap::new();
         // A record that cannot be read leaves its check without a result.
         for ProbeResult { check, status, records, messages } in
             lines.filter_map(|line| serde_json::from_str(line).ok())
@@ -154,7 +147,10 @@ impl From<&HostResult> for HostProbes {
             );
         }
         let failure = match probes.get("login") {
-            Some(login) if login.lines == ["0"] => None,
+            Some(_) if probes.contains_key("commands") => {
+                Some("Bareplane's commands are missing, or of an earlier release".to_owned())
+            }
+            Some(login) if login.status == Some(0) => None,
             Some(_) => Some("the login is not root; add --become".to_owned()),
             None if result.error.as_deref() == Some("timeout") => {
                 Some("no response within the time limit".to_owned())
@@ -179,17 +175,18 @@ static MISSING: Probe = Probe { lines: Vec::new(), status: None, defect: None };
 impl Probes {
     pub(super) fn run(args: &StatusArgs, platform: &Platform, timeout: Duration) -> Result<Self> {
         let limit = timeout.saturating_sub(CLOSING_TIME).max(timeout / 2);
-        let script = fallback::script(&Settings::new(
-            platform,
-            Caller::Status,
-            args.remote.commands_dir(),
-            [limit, limit * 2 / 3],
-        )?);
+        let settings =
+            Settings::new(platform, Caller::Status, args.remote.commands_dir(), [limit, limit * 2 / 3])?;
+        let script = format!(
+            "#!/bin/bash\nCOMMANDS={} SETTINGS={}\n{SCRIPT}",
+            shell_word(&settings.commands),
+            shell_word(&serde_json::json!(settings).to_string())
+        );
         let commands = local_commands(args, platform, limit * 4 / 5);
         thread::scope(|scope| {
             let start = |(area, argv)| scope.spawn(move || (area, run_local(area, argv, limit)));
             let threads: Vec<_> = commands.into_iter().map(start).collect();
-            let results = args.remote.run_script(platform, &script, &["{name}", "{roles}"], limit)?;
+            let results = args.remote.run_script(platform, &script, &["{name}"], limit)?;
             Ok(Self {
                 hosts: results.iter().map(|result| (result.host.clone(), result.into())).collect(),
                 local: threads
@@ -212,11 +209,6 @@ impl Probes {
     /// Returns a check of a host; an unfinished one if it printed nothing.
     pub(super) fn get(&self, host: &str, name: &str) -> &Probe {
         self.hosts.get(host).and_then(|host| host.probes.get(name)).unwrap_or(&MISSING)
-    }
-
-    /// Whether a host has run the script, which lists the workloads that its older commands do not judge.
-    pub(super) fn lists_workloads(&self, host: &str) -> bool {
-        self.hosts.get(host).is_some_and(|host| host.probes.contains_key("workloads"))
     }
 
     pub(super) fn is_reached(&self, host: &str) -> bool {

@@ -15,9 +15,7 @@ pub(super) fn judge(survey: &Survey, area: &mut Report) {
     }
     let mut report = Report::new("redundancy");
     let result = survey.cluster_result("redundancy", Probe::has_result, &mut report);
-    if !survey.is_unsupported("redundancy") {
-        area.findings.append(&mut report.findings);
-    }
+    area.findings.append(&mut report.findings);
     if let Some((_, probe)) = result {
         report.adopt(probe.records("finding"), |finding| match finding.target.split_once('/') {
             Some((namespace, object))

@@ -108,13 +108,6 @@ impl Survey<'_> {
         hosts.into_iter().map(|host| (host, self.probes.get(host, name))).collect()
     }
 
-    /// Whether all control planes that were asked for a check of the whole cluster have commands that lack it.
-    pub(super) fn is_unsupported(&self, name: &str) -> bool {
-        self.observations(name)
-            .iter()
-            .all(|(host, probe)| probe.is_unsupported() || !self.probes.is_reached(host))
-    }
-
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Host> {
         self.platform
             .hosts
@@ -133,7 +126,7 @@ impl Survey<'_> {
 
     /// Returns the command that may give a check the chance to run.
     fn retry_line(&self, probe: &Probe) -> String {
-        if probe.is_unsupported() {
+        if probe.is_not_installed() {
             return self.args.remote.flow_line("cluster-up");
         }
         let seconds = self.args.timeout.map_or(0, |timeout| timeout.as_secs()).saturating_mul(2).max(20);

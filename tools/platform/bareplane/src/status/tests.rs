@@ -3,14 +3,14 @@
 mod faults;
 
 use clap::Parser;
+use serde_json::json;
 
+use super::facts::{Disk, FileAge, Sample, SilentNode, Unit};
 use super::probes::{HostProbes, Probe};
 use super::*;
 use crate::remote::HostResult;
 
 const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
-const UNITS: &str = "units\thaproxy.service active success loaded\nunits\tkeepalived.service active success loaded\n\
-    units\tbareplane-backup.timer active success loaded\nunits\texit 0\n";
 
 #[derive(Parser)]
 struct Args {
@@ -18,14 +18,34 @@ struct Args {
     status: StatusArgs,
 }
 
+/// Returns the line that `bareplane probe` prints for a check.
+fn output_of(name: &str, probe: Probe) -> String {
+    format!("{}\n", json!(host::to_record(name, probe)))
+}
+
+fn passed(name: &str, records: impl IntoIterator<Item = impl serde::Serialize>) -> String {
+    output_of(name, Probe::of_records(records))
+}
+
+fn empty(name: &str) -> String {
+    output_of(name, Probe::passed(Vec::new()))
+}
+
+fn active_unit(id: &str) -> Unit {
+    Unit { id: id.into(), state: "active".into(), result: "success".into(), ..Unit::default() }
+}
+
+fn units() -> String {
+    passed("units", ["haproxy.service", "keepalived.service", "bareplane-backup.timer"].map(active_unit))
+}
+
 /// Judges an area. The hosts in `outputs` have printed that; the others were not reached.
 fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>) -> Report {
     let platform = platform::parse(EXAMPLE).unwrap();
     let host = |host: &platform::Host| {
         let output = outputs.iter().find(|(name, _)| *name == host.name);
-        let stdout = output.map(|(_, output)| {
-            format!("Welcome!\nlogin\t0\nlogin\texit 0\ncomponents\texit 0\nobjects\texit 0\n{output}")
-        });
+        let start = ["login", "components", "objects"].map(empty).concat();
+        let stdout = output.map(|(_, output)| format!("Welcome!\n{start}{output}"));
         let result = HostResult {
             stdout,
             error: output.is_none().then(|| "timeout".to_owned()),
@@ -58,7 +78,8 @@ fn nothing_passes_if_no_host_answers() {
 
 #[test]
 fn check_that_was_cut_off_does_not_pass_on_its_first_records() {
-    let output = "certificates\t{\"record\":\"certificate\",\"remaining_s\":9999999}\n";
+    let records = Probe::of_records([json!({"record": "certificate", "remaining_s": 9_999_999})]);
+    let output = &output_of("certificates", Probe { status: None, ..records });
     let report = judge("certificates", &[("cp1", output)], Vec::new());
     assert_eq!(
         problems(&report),
@@ -70,11 +91,10 @@ fn check_that_was_cut_off_does_not_pass_on_its_first_records() {
 #[test]
 fn server_that_both_balancers_miss_is_one_finding() {
     let output = |is_local: bool| {
-        format!(
-            "{UNITS}haproxy\t{{\"record\":\"lb-server\",\"backend\":\"apiservers\",\"server\":\"cp1\",\"status\":\"up\"}}\n\
-             haproxy\t{{\"record\":\"lb-server\",\"backend\":\"apiservers\",\"server\":\"cp2\",\"status\":\"down\"}}\nhaproxy\texit 0\n\
-             vip\t{{\"record\":\"vip\",\"vip\":\"10.77.0.100\",\"verdict\":\"one\",\"local\":{is_local}}}\nvip\texit 0\n"
-        )
+        let server = |name, status| json!({"record": "lb-server", "backend": "apiservers", "server": name, "status": status});
+        let vip = json!({"record": "vip", "vip": "10.77.0.100", "verdict": "one", "local": is_local});
+        [units(), passed("haproxy", [server("cp1", "up"), server("cp2", "down")]), passed("vip", [vip])]
+            .concat()
     };
     let report = judge("balancers", &[("lb1", &output(false)), ("lb2", &output(true))], Vec::new());
     assert_eq!(problems(&report), ["backend cp2"]);
@@ -83,8 +103,10 @@ fn server_that_both_balancers_miss_is_one_finding() {
 
 #[test]
 fn newest_backup_of_any_control_plane_counts() {
-    let etcd = "etcd\t{\"record\":\"etcd-member\"}\netcd\texit 0\n";
-    let backup = |days: u64| format!("{UNITS}{etcd}ages\tbackup {}\nages\texit 0\n", days * 86400);
+    let backup = |days: u64| {
+        let age = FileAge { name: "backup".into(), age_s: days * 86400 };
+        [units(), passed("etcd", [json!({"record": "etcd-member"})]), passed("ages", [age])].concat()
+    };
     let judge =
         |days| judge("etcd", &[("cp1", &backup(9)), ("cp2", &backup(days)), ("cp3", &backup(9))], Vec::new());
     assert_eq!(judge(1).status(), Status::Pass);
@@ -103,32 +125,16 @@ fn group_that_lost_messages_fails() {
 }
 
 #[test]
-fn workload_fails_without_pods_and_warns_during_a_rollout() {
-    let status = |kind, state: &str| {
-        fallback::problem(kind, &state.split('|').collect::<Vec<_>>()).map(|(status, _)| status)
-    };
-    assert_eq!(status("Deployment", "2|2|2|||NewReplicaSetAvailable|||"), None);
-    assert_eq!(status("Deployment", "0|||||NewReplicaSetAvailable|||"), None);
-    assert_eq!(status("Deployment", "2|2|1|||ReplicaSetUpdated|||"), Some(Status::Warn));
-    assert_eq!(status("Deployment", "2|2|1|||ProgressDeadlineExceeded|||"), Some(Status::Fail));
-    assert_eq!(status("StatefulSet", "3||3||||||"), Some(Status::Fail));
-    assert_eq!(status("DaemonSet", "|||4|3||||"), Some(Status::Warn));
-    assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|"), Some(Status::Fail));
-    assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|job-1"), None);
-    assert_eq!(status("Deployment", "2|2|2|||NewReplicaSetAvailable||||5|4||"), Some(Status::Warn));
-    assert_eq!(status("StatefulSet", "3|3|1|||||||5|5||"), Some(Status::Warn));
-    assert_eq!(status("DaemonSet", "|||4|4|||||5|5|4|1"), Some(Status::Warn));
-    assert_eq!(status("DaemonSet", "|||4|4|||||5|5|4|0"), None);
-    assert_eq!(status("Application", "Degraded|Synced"), Some(Status::Fail));
-}
-
-#[test]
 fn lost_logs_are_reported_for_a_day_and_a_full_spool_while_it_lasts() {
     let judge = |now: u64, is_full: u8| {
-        let output = format!(
-            "shippers\tlog_tail_last_loss_bytes 700\nshippers\tlog_tail_last_loss_timestamp_seconds 1000\n\
-             shippers\tjournal_tail_spool_full {is_full}\nshippers\tnow {now}\nshippers\texit 0\nages\texit 0\n"
-        );
+        let samples = [
+            ("log_tail_last_loss_bytes", 700),
+            ("log_tail_last_loss_timestamp_seconds", 1000),
+            ("journal_tail_spool_full", is_full.into()),
+            ("now", now),
+        ];
+        let output = passed("shippers", samples.map(|(name, value)| Sample { name: name.into(), value }))
+            + &empty("ages");
         judge("logs", &[("w1", &output)], Vec::new())
     };
     let report = judge(1060, 1);
@@ -140,7 +146,7 @@ fn lost_logs_are_reported_for_a_day_and_a_full_spool_while_it_lasts() {
 
 #[test]
 fn a_disk_is_judged_by_space_and_by_inodes() {
-    let output = "disks\tUse% IUse% Mounted on\ndisks\t 84% - /\ndisks\t 3% 100% /srv/a b\ndisks\t 90% 1% /var\ndisks\texit 0\n";
+    let output = &passed("disks", [" 84% - /", " 3% 100% /srv/a b", " 90% 1% /var"].map(Disk::parse));
     let report = judge("hosts", &[("w1", output)], Vec::new());
     let disks = report.findings.iter().filter(|finding| finding.check == "disk");
     assert_eq!(
@@ -151,8 +157,8 @@ fn a_disk_is_judged_by_space_and_by_inodes() {
 
 #[test]
 fn pods_of_a_dead_host_are_no_fault_of_the_pod_network() {
-    let outputs =
-        [("w1", "pods\tunreachable cp1\npods\texit 0\n"), ("w2", "pods\tunreachable w1\npods\texit 0\n")];
+    let silent = |node: &str| passed("pods", [SilentNode { node: node.into() }]);
+    let outputs = [("w1", &*silent("cp1")), ("w2", &*silent("w1"))];
     assert_eq!(problems(&judge("nodes", &outputs, Vec::new())), ["pod-network w2", "nodes-not-checked lab"]);
 }
 
@@ -161,8 +167,7 @@ fn a_single_point_of_failure_is_a_note_with_a_command() {
     let (check, target) = ("replicas-on-one-node".into(), "shop/deployment/basket".into());
     let finding =
         serde_json::json!(records::Finding { check, target, status: Status::Warn, ..Default::default() });
-    let output =
-        format!("workloads\texit 0\napplications\texit 0\nredundancy\t{finding}\nredundancy\texit 0\n");
+    let output = passed("redundancy", [finding]);
     let report = judge("rollouts", &[("cp1", &output)], Vec::new());
     assert_eq!(report.status(), Status::Pass);
     let text = render::text(&[report], 80);
@@ -173,17 +178,26 @@ fn a_single_point_of_failure_is_a_note_with_a_command() {
 }
 
 #[test]
-fn hosts_with_an_older_cluster_verify_keep_their_status() {
-    let output = "workloads\texit 0\napplications\texit 0\nredundancy\tcluster-verify: reading arguments: invalid value\nredundancy\texit 2\n";
-    let report = judge("rollouts", &[("cp1", output)], Vec::new());
-    assert_eq!((report.status(), &*report.notes[0].check), (Status::Pass, "redundancy-not-checked"));
-}
-
-#[test]
 fn the_protections_without_a_default_get_one_note() {
-    let output = "workloads\texit 0\napplications\texit 0\nredundancy\texit 0\n";
+    let output = &empty("redundancy");
     let report = judge("rollouts", &[("cp1", output)], Vec::new());
     let notes: Vec<_> = report.notes.iter().filter(|note| note.check == "not-hardened").collect();
     assert_eq!((report.status(), notes.len()), (Status::Pass, 1));
     assert!(notes[0].why.ends_with("off: cluster.backup.offsite, hardening"), "{}", notes[0].why);
+}
+
+#[test]
+fn a_host_without_the_commands_is_not_checked_and_may_lack_a_cluster() {
+    let first_check = |output: &str| {
+        let report = judge(
+            "hosts",
+            &["lb1", "lb2", "cp1", "cp2", "cp3", "w1", "w2"].map(|host| (host, output)),
+            Vec::new(),
+        );
+        assert!(report.findings.iter().any(|finding| finding.why.contains("commands are missing")));
+        render::worst_first(&[report])[0].check.clone()
+    };
+    let missing = output_of("commands", Probe { status: Some(127), ..Probe::default() });
+    assert_ne!(first_check(&missing), "not-built");
+    assert_eq!(first_check(&(missing + &empty("no-ca"))), "not-built");
 }

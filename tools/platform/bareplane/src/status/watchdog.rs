@@ -9,8 +9,9 @@ use platform::alerting::{WebhookFields, WebhookFormat};
 use platform::{Mail, Platform};
 use serde_json::json;
 
-use super::curl::{self, read_secret};
+use super::curl;
 use super::heartbeat::Outage;
+use super::http::Endpoint;
 use super::monitor::STATE_DIR;
 
 /// Has the start of an outage. A full disk does not affect /run.
@@ -21,7 +22,12 @@ const ROUTING_KEY: &str = "/etc/bareplane/agents/notify-routing-key";
 const CA_FILE: &str = "/etc/bareplane/agents/notify-ca.crt";
 /// The third failed run in a row sends the message, so that a restart of Zabbix sends none.
 const MIN_OUTAGE: Duration = Duration::from_secs(100);
+const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
 const TITLE: &str = "Zabbix does not process the checks, so no other alarm is sent";
+
+pub(super) fn read_secret(path: &str) -> Result<String> {
+    cli::read_secret(&fault::SecretRef::File(path.to_owned()))
+}
 
 #[derive(Clone, Copy)]
 enum Channel<'a> {
@@ -138,7 +144,8 @@ impl Watchdog<'_> {
         let Message { status, title, body } = *message;
         let (host, now) = (&self.platform.zabbix_cluster_host(), jiff::Timestamp::now());
         let subject = &format!("{status}: {title} [{host}]");
-        let (mut options, content) = match channel {
+        let context = format!("sending by {}", channel.name());
+        match channel {
             Channel::Mail(mail) => {
                 let (from, to, date) =
                     (&mail.from, mail.to.join(", "), now.strftime("%a, %d %b %Y %H:%M:%S +0000"));
@@ -150,13 +157,10 @@ impl Watchdog<'_> {
                 );
                 let headers =
                     format!("From: {from}\nTo: {to}\nDate: {date}\nMessage-ID: {id}\nSubject: {subject}");
-                (
-                    self.mail_options(mail)?,
-                    format!(
-                        "{headers}\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n\n{body}\n"
-                    )
-                    .replace('\n', "\r\n"),
-                )
+                let text = format!(
+                    "{headers}\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n\n{body}\n"
+                );
+                curl::send(self.mail_options(mail)?, &text.replace('\n', "\r\n"), CA_FILE, &context)
             }
             Channel::Webhook(format) => {
                 let (id, text, is_resolved) = (
@@ -182,14 +186,12 @@ impl Watchdog<'_> {
                     },
                 };
                 let own = || json!({"text": text, "subject": subject, "body": body, "host": host, "id": id, "status": status.to_uppercase(), "severity": "High"});
-                (
-                    curl::post(self.platform, &read_secret(WEBHOOK)?),
-                    format.map_or_else(own, |format| format.body(fields, is_resolved)).to_string(),
-                )
+                let json = format.map_or_else(own, |format| format.body(fields, is_resolved)).to_string();
+                let webhook = Endpoint::new(self.platform, &read_secret(WEBHOOK)?, CA_FILE, WEBHOOK_TIMEOUT)?;
+                let response = webhook.post(json, None).and_then(http_client::Response::error_for_status);
+                response.map(drop).unavailable(context)
             }
-        };
-        options.push(("fail", String::new()));
-        curl::send(options, &content, CA_FILE, &format!("sending by {}", channel.name())).map(drop)
+        }
     }
 
     fn mail_options(&self, mail: &Mail) -> Result<curl::Options> {

@@ -102,7 +102,7 @@ pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> 
     let mut findings = run.query(&hosts, &check)?.findings()?;
     if findings.is_empty() {
         let outdated = run.find_node_step(&hosts, &dir)?;
-        let why = "its node-step is missing or of an earlier release, and the local one does not run there";
+        let why = "its node-step is missing or of another release";
         findings.extend(
             outdated
                 .names()

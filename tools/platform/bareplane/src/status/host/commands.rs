@@ -126,7 +126,7 @@ pub(super) fn certificates(prober: &Prober) -> Probe {
 }
 
 /// Returns the scrapes of the last poll, and the findings of the poller's own run of thresh, which has the state for delays.
-pub(super) fn hardware(prober: &Prober) -> Probe {
+pub(super) fn hardware(_: &Prober) -> Probe {
     let path = format!("{STATE_DIR}/readings");
     let readings = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Probe::passed(Vec::new()),
@@ -135,14 +135,9 @@ pub(super) fn hardware(prober: &Prober) -> Probe {
     };
     let mut probe = match std::fs::read_to_string(format!("{STATE_DIR}/findings")) {
         Ok(findings) => Probe::passed(findings.lines().map(str::to_owned).collect()),
-        // Earlier releases did not save them.
-        Err(_) => {
-            prober.command(&format!("thresh -q --findings-only {AGENTS_DIR}/bmc-limits.yaml {path}"), &[], "")
-        }
+        Err(error) => return Probe::failed(format!("reading {STATE_DIR}/findings: {error}")),
     };
     probe.lines.retain(|line| !line.contains(r#""check":"scrape-up""#));
-    // Status 1 may be that of a finding that was left out.
-    probe.status = probe.status.map(|status| if status == 1 { 0 } else { status });
     probe.lines.splice(
         ..0,
         readings.lines().filter(|line| line.starts_with(r#"{"record":"scrape""#)).map(str::to_owned),

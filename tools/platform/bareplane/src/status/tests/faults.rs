@@ -1,12 +1,11 @@
 //! Gives each check of a healthy platform each fault in turn.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use records::Finding;
 use serde_json::json;
 
-use super::super::fallback::SCRIPT;
+use super::super::facts::{Firewall, OperationState};
 use super::super::probes::local_commands;
 use super::*;
 
@@ -65,27 +64,35 @@ fn healthy_output(name: &str) -> Vec<String> {
     let units = "haproxy.service keepalived.service zabbix-agent.service bareplane-backup.timer bareplane-checks.timer \
         bareplane-heartbeat.timer bareplane-renewal.timer bareplane-logs-journal.service bareplane-logs-pods.service \
         bareplane-logs-metadata.service bareplane-approver.service";
+    let age = |(name, age_s): (&str, u64)| FileAge { name: name.into(), age_s };
+    let sample = |(name, value): (&str, u64)| Sample { name: name.into(), value };
     let text = match name {
-        "units" => return units.split(' ').map(|unit| format!("{unit} active success loaded")).collect(),
+        "units" => return Probe::of_records(units.split(' ').map(active_unit)).lines,
         "logs" => return ["lb1", "lb2", "cp1", "w1"].map(|host| json!({"message": host}).to_string()).into(),
-        "components" | "objects" | "redundancy" | "nodes" | "urls" | "monitoring" => {
+        "components" | "objects" | "redundancy" | "nodes" | "urls" | "monitoring" | "machine" => {
             &finding(name, Status::Pass)
         }
-        "ages" => "backup 60\nca 60\nsent 10\nmonitoring 9000\nreadings 10\nbatch ",
-        "disks" => "Use% IUse% Mounted on\n 10%  2% /",
-        "shippers" => "log_tail_spool_full 0\nnow 1000",
-        "steps" => {
-            "uptime 900\nbareplane-shop.target active - - -\nbareplane-shop.copy.service active simple 0 5"
+        "ages" => {
+            let ages = [("backup", 60), ("ca", 60), ("sent", 10), ("monitoring", 9000), ("readings", 10)];
+            return Probe::of_records(ages.map(age)).lines;
         }
-        "operation" => r#"{"name":"reboot","is_finished":true,"active":{}}"#,
-        "firewall" => "type filter hook input priority filter; policy drop;",
+        "disks" => &json!(Disk::parse(" 10%  2% /")).to_string(),
+        "shippers" => {
+            return Probe::of_records([("log_tail_spool_full", 0), ("now", 1000)].map(sample)).lines;
+        }
+        "steps" => {
+            return Probe::of_records(
+                ["bareplane-shop.target", "bareplane-shop.copy.service"].map(active_unit),
+            )
+            .lines;
+        }
+        "operation" => &json!(OperationState::default()).to_string(),
+        "firewall" => &json!(Firewall { is_open: false }).to_string(),
         "haproxy" => r#"{"record":"lb-server","backend":"apiservers","server":"cp1","status":"up"}"#,
         "vip" => r#"{"record":"vip","vip":"10.77.0.100","verdict":"one","local":false}"#,
         "etcd" => r#"{"record":"etcd-member","name":"cp1","healthy":true,"leads":true}"#,
         "certificates" | "tls" => r#"{"record":"certificate","remaining_s":9999999}"#,
         "pods" => "Warning: v1 Endpoints is deprecated",
-        "workloads" => "Deployment|shop|api|2|2|2|||NewReplicaSetAvailable||||5|5||",
-        "applications" => "Application|argocd|shop|Healthy|Synced",
         "hardware" => r#"{"record":"scrape","target":"w1","complete":true}"#,
         "kafka" => r#"{"record":"lag","group":"billing","topic":"orders","lag":0,"state":"ok"}"#,
         _ => panic!("add the output of the check {name} here"),
@@ -99,8 +106,8 @@ fn run_check(name: &str, fault: Option<Fault>) -> Probe {
         None => {}
         Some(Fault::Slow) => status = None,
         Some(Fault::Silent) => return Probe::default(),
-        // es-query ends with 1 only if it has found nothing, and nft only if it has no such rules.
-        Some(Fault::Failing(code)) if ["logs", "firewall"].contains(&name) => {
+        // es-query ends with 1 only if it has found nothing.
+        Some(Fault::Failing(code)) if name == "logs" => {
             (lines, status) = (Vec::new(), Some(code));
         }
         Some(Fault::Failing(code)) => status = Some(code),
@@ -111,22 +118,23 @@ fn run_check(name: &str, fault: Option<Fault>) -> Probe {
 }
 
 fn host_checks() -> BTreeSet<&'static str> {
-    let code = SCRIPT.lines().filter(|line| !line.trim_start().starts_with('#'));
-    code.filter_map(|line| line.split_once(" probe ")?.1.split(' ').next())
-        .filter(|name| !name.starts_with('-'))
-        .collect()
+    let platform = platform::parse(DOCUMENT).unwrap();
+    let settings = host::Settings::new(&platform, host::Caller::Status, "", [Duration::ZERO; 2]).unwrap();
+    let checks =
+        |host: &platform::Host| host::Prober { host: host.name.clone(), settings: settings.clone() }.checks();
+    platform.hosts.iter().flat_map(checks).map(|(name, _)| name).collect()
 }
 
 /// Returns the reports, and the names of the checks on this machine.
 fn survey(scope: Scope, run: impl Fn(&str) -> Probe) -> (Vec<Report>, Vec<&'static str>) {
+    let stdout = host_checks().into_iter().map(|name| output_of(name, run(name))).collect::<String>();
+    survey_of(scope, &stdout, run)
+}
+
+/// Judges hosts that have all printed `stdout`.
+fn survey_of(scope: Scope, stdout: &str, run: impl Fn(&str) -> Probe) -> (Vec<Report>, Vec<&'static str>) {
     let (platform, args) = (&platform::parse(DOCUMENT).unwrap(), &Args::parse_from(["t"]).status);
-    let mut stdout = "login\t0\nlogin\texit 0\n".to_owned();
-    for name in host_checks() {
-        let probe = run(name);
-        let exit = probe.status.map(|status| format!("exit {status}"));
-        stdout.extend(probe.lines.iter().chain(&exit).map(|line| format!("{name}\t{line}\n")));
-    }
-    let result = HostResult { stdout: Some(stdout), ..HostResult::default() };
+    let result = HostResult { stdout: Some(empty("login") + stdout), ..HostResult::default() };
     let local: Vec<_> =
         local_commands(args, platform, Duration::ZERO).iter().map(|(area, _)| *area).collect();
     let probes = &Probes {
@@ -163,71 +171,26 @@ fn no_area_passes_with_a_slow_failing_cut_or_unparsable_check() {
 }
 
 #[test]
-fn the_records_of_probe_give_the_same_verdicts() {
-    let (platform, args) = (&platform::parse(DOCUMENT).unwrap(), &Args::parse_from(["t"]).status);
-    let settings = host::Settings::new(platform, host::Caller::Status, "", [Duration::ZERO; 2]).unwrap();
-    let is_healthy_with = |broken: &str, damage: &dyn Fn(String) -> String| {
-        let output = |host: &platform::Host| {
-            let record = |(name, _): (&str, _)| {
-                let text = if name == "machine" { Vec::new() } else { healthy_output(name) };
-                let summary =
-                    Finding { check: "workloads".into(), status: Status::Pass, ..Finding::default() };
-                let text = if name == "objects" {
-                    vec![json!(summary.with_current("1 of 1")).to_string()]
-                } else {
-                    text
-                };
-                let text: Vec<_> =
-                    text.iter().chain([&"exit 0".to_owned()]).map(|line| format!("{name}\t{line}")).collect();
-                let probe = fallback::parse(text.iter().map(String::as_str)).remove(name).unwrap();
-                let line = json!(host::to_record(name, probe)).to_string();
-                (if name == broken { damage(line) } else { line }) + "\n"
-            };
-            let checks = host::Prober { host: host.name.clone(), settings: settings.clone() }.checks();
-            let stdout = Some(
-                "login\t0\nlogin\texit 0\n".to_owned() + &checks.into_iter().map(record).collect::<String>(),
-            );
-            (host.name.clone(), (&HostResult { stdout, ..HostResult::default() }).into())
+fn no_area_passes_with_a_record_that_is_cut() {
+    for broken in host_checks() {
+        let line = |name| {
+            let line = output_of(name, run_check(name, None));
+            if name == broken { line.replace("}\n", "\n") } else { line }
         };
-        let local = ["logs", "monitoring", "kafka"].map(|area| (area, run_check(area, None))).into();
-        let probes = &Probes { hosts: platform.hosts.iter().map(output).collect(), local };
-        is_healthy(&Survey { args, platform, probes, scope: Scope::Everything }.reports())
-    };
-    assert!(is_healthy_with("", &|line| line));
-    for check in host_checks()
-        .into_iter()
-        .chain(["machine"])
-        .filter(|name| !["workloads", "applications"].contains(name))
-    {
+        let stdout: String = host_checks().into_iter().map(line).collect();
         assert!(
-            !is_healthy_with(check, &|line| line[..line.len() - 1].to_owned()),
-            "{check} passes when it is cut"
+            !is_healthy(&survey_of(Scope::Everything, &stdout, |name| run_check(name, None)).0),
+            "{broken}"
         );
-        for status in ["null", "2", "137"] {
-            assert!(
-                !is_healthy_with(check, &|line| line.replacen(
-                    "\"status\":0",
-                    &format!("\"status\":{status}"),
-                    1
-                )),
-                "{check}: {status}"
-            );
-        }
     }
 }
 
 #[test]
-fn only_commands_that_lack_a_check_keep_the_status() {
+fn commands_that_lack_a_check_are_not_excused() {
     for check in ["components", "objects", "redundancy"] {
-        for (status, message, is_excused) in [
-            (2, "cluster-verify: reading arguments: unrecognized subcommand", true),
-            (127, "bash: line 9: cluster-verify: command not found", true),
-            (2, "cluster-verify: reading the kubeconfig: no such file or directory", false),
-        ] {
-            let failure = Probe { lines: vec![message.to_owned()], status: Some(status), defect: None };
-            let run = |name: &str| if name == check { failure.clone() } else { run_check(name, None) };
-            assert_eq!(is_healthy(&survey(Scope::Everything, run).0), is_excused, "{check}: {message}");
-        }
+        let failure = Probe::failed("cluster-verify: reading arguments: unrecognized subcommand".to_owned());
+        let run = |name: &str| if name == check { failure.clone() } else { run_check(name, None) };
+        assert!(!is_healthy(&survey(Scope::Everything, run).0), "{check}");
     }
 }
 
@@ -264,31 +227,15 @@ fn a_slow_check_keeps_the_alarms_of_its_area_open_and_pages_nobody() {
 }
 
 #[test]
-fn long_lines_of_concurrent_checks_arrive_whole() {
-    let lines = ["x".repeat(3900), "ä€😀".repeat(9000), format!("a{}", "😀".repeat(2000))];
-    let functions = SCRIPT.rsplit_once("\nmain ").unwrap().0;
-    let script = format!(
-        "COMMANDS=\n{functions}\nfor name in a b c; do probe $name printf '%s\\n' \"$@\"; done; wait"
-    );
-    let output = Command::new("bash").args(["-c", &script, "bash"]).args(&lines).output().unwrap();
-    assert!(output.stdout.split(|byte| *byte == b'\n').all(|line| line.len() < 4096));
-    let result = HostResult { stdout: String::from_utf8(output.stdout).ok(), ..HostResult::default() };
-    let probes = Probes { hosts: [("w1".to_owned(), (&result).into())].into(), local: Vec::new() };
-    for name in ["a", "b", "c"] {
-        assert_eq!((&probes.get("w1", name).lines[..], probes.get("w1", name).status), (&lines[..], Some(0)));
-    }
-}
-
-#[test]
 fn hosts_without_a_cluster_get_that_as_the_first_finding() {
-    let first_check = |ages: &str| {
+    let first_check = |file: &str| {
         let run = |name: &str| match name {
-            "ages" => Probe { lines: vec![ages.to_owned()], status: Some(0), defect: None },
+            "ages" => Probe::of_records([FileAge { name: file.into(), age_s: 60 }]),
             "units" => Probe { status: Some(0), ..Probe::default() },
             _ => run_check(name, Some(Fault::Failing(127))),
         };
         render::worst_first(&survey(Scope::Everything, run).0)[0].check.clone()
     };
-    assert_eq!(first_check("ca "), "not-built");
-    assert_ne!(first_check("ca 60"), "not-built");
+    assert_eq!(first_check("backup"), "not-built");
+    assert_ne!(first_check("ca"), "not-built");
 }

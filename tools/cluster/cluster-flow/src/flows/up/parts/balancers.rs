@@ -124,12 +124,12 @@ fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
         let result = results.iter().find(|result| result.host == name);
         let reason = result.map_or("no result".to_owned(), HostResult::failure_reason);
         let why = format!("not checked whether the virtual address is free: {reason}");
-        // An earlier release has not installed vip-status.
-        if result.is_some_and(|result| result.rc == Some(127)) {
-            run.report.message(format!("{name}: {why}"));
-        } else {
-            run.report_unchecked(name, "vip", why, "check that the host has the interface of its entry");
-        }
+        run.report_unchecked(
+            name,
+            "vip",
+            why,
+            "check that the host has vip-status, and the interface of its entry",
+        );
     }
     if !silent.is_empty() {
         return Ok(());

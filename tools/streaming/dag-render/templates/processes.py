@@ -3,10 +3,8 @@ import fcntl
 import os
 import signal
 import subprocess
-from datetime import datetime, timedelta
-from zoneinfo import ZoneInfo
 
-from airflow.sdk import DAG, task
+from airflow.sdk import task
 from airflow.sdk.exceptions import AirflowException, AirflowFailException
 
 # What a try again does not change: no, invalid, and a program that cannot be run.
@@ -78,21 +76,5 @@ def run(number):
             os.close(lock)
 
 
-with DAG(
-    dag_id=NAME,
-    schedule=SCHEDULE["cron"],
-    start_date=datetime.fromisoformat(SCHEDULE["start"]).replace(tzinfo=ZoneInfo(SCHEDULE["timezone"])),
-    catchup=SCHEDULE["catchup"],
-    max_active_runs=SCHEDULE["max_active"],
-    default_args={
-        "retries": SCHEDULE["retries"],
-        "retry_delay": timedelta(seconds=SCHEDULE["delay_s"]),
-        "retry_exponential_backoff": SCHEDULE["backoff"],
-        "execution_timeout": timedelta(seconds=SCHEDULE["timeout_s"]),
-    },
-    tags=["bareplane"],
-):
-    tasks = {step["id"]: run.override(task_id=step["id"])(number) for number, step in enumerate(STEPS)}
-    for step in STEPS:
-        for before in step["after"]:
-            tasks[before] >> tasks[step["id"]]
+def create_task(number, **options):
+    return run.override(**options)(number)

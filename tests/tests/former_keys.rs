@@ -1,40 +1,10 @@
-//! Renamed options and document keys: the former name has the same effect as the current one.
+//! Stored documents may have the former name of a key. It has the same effect as the current one.
 
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::common;
-
-/// Name, former name, and one command (with its subcommand) for each definition of the option.
-const RENAMED_OPTIONS: &[(&str, &str, &[&str])] = &[
-    ("--ack-timeout", "--attempt", &["fluent-out"]),
-    ("--cert-file", "--certificate", &["nifi-flow plan"]),
-    ("--cloudtrail", "--used", &["iam-lint"]),
-    ("--discovery-timeout", "--await-items", &["zbx-send"]),
-    ("--idempotency-param", "--once", &["jenkins-run"]),
-    ("--if-no-gate", "--none", &["sonar-gate"]),
-    ("--interfaces", "--reach", &["zbx-sync plan"]),
-    ("--key-file", "--key", &["nifi-flow plan"]),
-    ("--lake", "--url", &["lake-sink"]),
-    ("--max-deleted-bytes", "--hold", &["log-tail"]),
-    ("--multiline-start", "--begins", &["log-parse"]),
-    ("--parent-group", "--within", &["nifi-flow plan"]),
-    ("--passthrough", "--pass", &["zbx-lld"]),
-    ("--principal", "--by", &["iam-lint"]),
-    ("--repos", "--with", &["repo-setup plan"]),
-    (
-        "--request-timeout",
-        "--attempt",
-        &["dag-watch", "efk-ship", "es-query", "ipmi-metrics", "lake-sink", "snmp-metrics"],
-    ),
-    ("--retry-timeout", "--patience", &["efk-ship", "fluent-out", "jenkins-run"]),
-    ("--stall-timeout", "--stall", &["img-scan", "kafka-relay", "lake-sink"]),
-    ("--start-over", "--again", &["node-replace plan"]),
-    ("--stats-file", "--typed", &["lb-stats"]),
-    ("--version-field", "--newer-by", &["nosql-put", "warehouse-load plan"]),
-    ("--who-can", "--who", &["iam-lint"]),
-];
 
 /// A renamed key, and a run that reads it.
 struct RenamedKey {
@@ -149,44 +119,6 @@ fn run_command_line(directory: &Path, line: &str) -> (Option<i32>, String) {
         .output()
         .expect("a built command starts");
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
-}
-
-/// Returns the selected rows of `RENAMED_OPTIONS`, one for each command.
-fn selected_options() -> Vec<(&'static str, &'static str, &'static str)> {
-    let is_selected = selected_commands();
-    let rows = RENAMED_OPTIONS
-        .iter()
-        .flat_map(|&(name, alias, commands)| commands.iter().map(move |&command| (name, alias, command)));
-    rows.filter(|(_, _, command)| is_selected(command)).collect()
-}
-
-#[test]
-fn both_names_select_the_same_option() {
-    let root = common::root();
-    for (name, alias, command) in selected_options() {
-        // The usage error names the option that the parser selected: a flag takes no value, others need one.
-        let suffix = if ["--passthrough", "--start-over"].contains(&name) { "=x" } else { "" };
-        let (status, message) = run_command_line(&root, &format!("{command} {alias}{suffix}"));
-        assert!(status == Some(2) && message.contains(name), "{command} {alias}: {message}");
-        assert_eq!(run_command_line(&root, &format!("{command} {name}{suffix}")), (status, message));
-    }
-}
-
-#[test]
-fn help_manual_and_completions_show_the_name_before_the_alias() {
-    let root = common::root();
-    for (name, alias, command) in selected_options() {
-        let program = command.split(' ').next().expect("a command");
-        let generate_commands = ["man", "bash", "zsh"].map(|kind| format!("{program} --generate {kind}"));
-        for line in generate_commands.into_iter().chain([format!("{command} --help")]) {
-            let help_text = run_command_line(&root, &line).1.replace("\\-", "-").replace("\\fB", "");
-            let tokens = || help_text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-            let [name_at, alias_at] = [name, alias].map(|option| tokens().position(|word| word == option));
-            assert!(name_at.is_some() && alias_at.is_some(), "{line}: {name} {alias}");
-            // bash sorts its candidates itself.
-            assert!(name_at < alias_at || line.ends_with("bash"), "{line}: {alias} comes first");
-        }
-    }
 }
 
 #[test]
