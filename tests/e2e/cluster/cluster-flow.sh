@@ -29,7 +29,7 @@ END
 printf '#!/bin/sh\ncat >/etc/prepared-with\n' >commands/node-prep
 printf '#!/bin/sh\n' | tee commands/systemctl >commands/sysctl
 chmod +x client/ssh commands/*
-ln -s "$BAREPLANE_BIN"/{node-step,lb-{render,apply},ha-{vipcheck,notify}} commands
+ln -s "$BAREPLANE_BIN"/{node-step,vip-status,lb-{render,apply},ha-{vipcheck,notify}} commands
 for name in lb1 cp1 w1; do
   mkdir -p hosts/$name/{etc,run,var/lib}
   cp -a /etc/{passwd,group,alternatives} hosts/$name/etc
@@ -144,7 +144,8 @@ new_ca() {
   cp ca.crt hosts/cp1/etc/kubernetes/pki
 }
 ca_file=hosts/lb1/etc/haproxy/api/ca.pem
-ip link add eth0 type veth peer name eth1
+ip link add eth0 type veth peer name eth1 && ip link set eth0 up && ip link set eth1 up
+for number in 11 21 31; do ip address add 192.0.2.$number/24 dev eth0; done
 for _ in first second; do
   new_ca
   expect 0 cluster-up --part balancers draft.yaml
@@ -161,6 +162,6 @@ proved "ca_file follows a new CA, unless it is the user's"
 
 rm commands/node-step
 printf '#!/bin/sh\necho node-step 0.1.0\n' | install /dev/stdin commands/node-step
-expect 2 cluster-up --part balancers draft.yaml
-assert_stderr 'no node-step of this release'
+expect 1 cluster-up --part balancers draft.yaml
+assert_records 'length == 3 and all(.check == "commands" and .status == "fail")'
 proved "a host with the commands of another release is refused"

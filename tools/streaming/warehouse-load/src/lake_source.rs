@@ -83,6 +83,8 @@ impl<'a> LakeSource<'a> {
     /// Returns the requested topic, or else the lake's only topic.
     pub(crate) fn select_topic(&self, requested: Option<&str>) -> cli::Result<String> {
         if let Some(topic) = requested {
+            // A wrong login for the catalog shows before the warehouse is contacted.
+            self.catalog()?;
             return Ok(topic.to_owned());
         }
 
