@@ -76,7 +76,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("object", &["image-packages"]),
     ("rawzip", &["image-packages", "java-app"]),
     ("parquet", &["lake", "tabular"]),
-    ("regex", &["pipeline", "cleaner", "log-lines", "log-parse", "ssm-params", "tag-watch"]),
+    ("regex", &["pipeline", "cleaner", "log-lines", "log-masks", "log-parse", "ssm-params", "tag-watch"]),
     ("foldhash", &["change-merge", "event-windows", "lake", "lake-query"]),
     ("jaq-core", &["jq"]),
     ("jaq-json", &["jq"]),

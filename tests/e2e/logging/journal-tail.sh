@@ -18,7 +18,7 @@ cd "$WORK"
 
 python3 "$ROOT/tests/oracles/journal_export.py" write 5000 1 >in.export
 "$REMOTE" --output=one.journal in.export 2>"$ERR"
-expect 0 journal-tail --file one.journal --until end
+expect 0 journal-tail --file one.journal --until end --fields '*'
 python3 "$ROOT/tests/oracles/journal_export.py" check in.export "$OUT" || fail "an event differs from its entry"
 proved "5,000 entries with binary, multi-line and repeated fields arrive unchanged, to the microsecond"
 

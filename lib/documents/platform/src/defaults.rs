@@ -11,6 +11,10 @@ pub(crate) fn kube_proxy() -> bool {
     true
 }
 
+pub(crate) fn exclude_annotated() -> bool {
+    true
+}
+
 pub(crate) fn check_timeout_s() -> u32 {
     300
 }

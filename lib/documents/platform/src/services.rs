@@ -159,8 +159,11 @@ pub struct Logging {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_spool_bytes: Option<String>,
     /// Whether the logs of a pod are left out if its annotations say so.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default = "crate::defaults::exclude_annotated", skip_serializing_if = "Clone::clone")]
     pub exclude_annotated: bool,
+    /// Regular expressions for the text that the shippers replace, besides the certain forms of secrets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub masks: Vec<String>,
     /// Whether the file of `cluster.audit` is shipped too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub audit: bool,
@@ -170,7 +173,7 @@ pub struct Logging {
 }
 
 classes!(Logging {
-    AtOnce: kind, replicas, shipper, image, max_spool_bytes, exclude_annotated, audit, dashboards;
+    AtOnce: kind, replicas, shipper, image, max_spool_bytes, exclude_annotated, masks, audit, dashboards;
     DeletesData: keep;
 });
 

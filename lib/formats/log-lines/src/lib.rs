@@ -23,7 +23,6 @@ mod event_id;
 mod formats;
 mod grok;
 mod level;
-mod mask;
 mod overrides;
 mod parser;
 mod pending;

@@ -17,7 +17,7 @@ use crate::row::{self, EventLevel};
 use crate::rules::{Rule, RuleMatch};
 use crate::time::{Clock, LineTime, LocalZone, TimeFormat};
 use crate::trace::{self, Continuation, Trace};
-use crate::{Level, colour, event_id, mask, source};
+use crate::{Level, colour, event_id, source};
 
 /// The size at which joining stops and further lines start a new event.
 const MAX_EVENT_BYTES: usize = 1 << 20;
@@ -238,7 +238,13 @@ impl LogParser {
         let has_rule = |line| RuleMatch::find(&log.format.rules, line).is_some();
         let needs_colours = matches!(plain_line, Cow::Owned(_)) && has_rule(line) && !has_rule(&plain_line);
         let line = if needs_colours { line } else { &plain_line };
-        self.parse_masked(log, stream, event_start, &mask::apply(&self.options.mask_patterns, line), rows);
+        self.parse_masked(
+            log,
+            stream,
+            event_start,
+            &log_masks::apply(&self.options.mask_patterns, line),
+            rows,
+        );
     }
 
     #[inline]

@@ -1,5 +1,6 @@
 //! Renders the log shippers and the heartbeat.
 
+use cli::Context;
 use platform::Role;
 
 use crate::section::{Section, Setting};
@@ -37,6 +38,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let Some(logging) = &platform.logging else { return Ok(section) };
     section.add_source(SHIPPER_SECRET, sources)?;
     let has_ca = section.add_source(SHIPPER_CA, sources)?;
+    let masks = Masks::new(&logging.masks)?;
     let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
         let (variables, ship) = ship_command(setting, has_ca, source);
         let state = format!("--state={STATE_DIR}/{source}");
@@ -47,19 +49,22 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         words.extend(limit.as_deref().into_iter().chain(["--into", &into]).chain(operands.iter().copied()));
         format!("{variables}{}{RESTART}", exec_start(&words, false))
     };
-    section.add(JOURNAL_SERVICE, service("Ship the journal", &shipper("journal", "journal-tail", "", &[])));
+    let options: Vec<_> = masks.options.iter().map(String::as_str).collect();
+    section
+        .add(JOURNAL_SERVICE, service("Ship the journal", &shipper("journal", "journal-tail", "", &options)));
     let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
     if logging.image.is_none() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)) {
         let pods = format!("{STATE_DIR}/known-pods");
         let exclusion = if logging.exclude_annotated { " --exclude-annotated" } else { "" };
         let filters = format!(
-            "log-parse -q --checkpoint {STATE_DIR}/parsed --pods {pods} | kube-enrich -q --kubeconfig {KUBECONFIG} \
-             --node \"$NODE\" --state {pods}{exclusion} | "
+            "log-parse -q --checkpoint {STATE_DIR}/parsed --pods {pods}{} | kube-enrich -q --kubeconfig {KUBECONFIG} \
+             --node \"$NODE\" --state {pods}{exclusion} | ",
+            masks.shell_options
         );
         let settings =
             shipper("pods", "log-tail", &filters, &["--host", &host.name, "/var/log/pods/*/*/*.log"]);
         let node = environment(&format!("NODE={}", host.name));
-        section.add(PODS_SERVICE, service("Ship the logs of pods", &(node + &settings)));
+        section.add(PODS_SERVICE, service("Ship the logs of pods", &(node + &masks.variables + &settings)));
         let program = setting.tool("kube-enrich");
         let watch = [
             &*program,
@@ -79,9 +84,9 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         units.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
     }
     if let Some(path) = platform.shipped_audit_log().filter(|_| host.has_role(Role::ControlPlane)) {
-        let filters = format!("log-parse -q --checkpoint {STATE_DIR}/parsed-audit | ");
+        let filters = format!("log-parse -q --checkpoint {STATE_DIR}/parsed-audit{} | ", masks.shell_options);
         let settings = shipper("audit", "log-tail", &filters, &["--host", &host.name, path]);
-        section.add(AUDIT_SERVICE, service("Ship the audit log", &settings));
+        section.add(AUDIT_SERVICE, service("Ship the audit log", &(masks.variables + &settings)));
         units.push("bareplane-logs-audit.service");
     }
     // The limit hides systemd's own two lines about each run.
@@ -96,6 +101,28 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     section.add(HEARTBEAT_TIMER, minutely_timer("Log a heartbeat every minute"));
     section.add(BOOT_DROP_IN, wanted_at_boot(&units));
     Ok(section)
+}
+
+/// The document's masks, as a command and as a shell get them.
+#[derive(Default)]
+struct Masks {
+    options: Vec<String>,
+    /// The lines of a unit that `shell_options` needs.
+    variables: String,
+    shell_options: String,
+}
+
+impl Masks {
+    fn new(patterns: &[String]) -> cli::Result<Self> {
+        let mut masks = Self::default();
+        for (index, pattern) in patterns.iter().enumerate() {
+            log_masks::Regex::new(pattern).invalid(format!("reading logging.masks[{index}]"))?;
+            masks.options.push(format!("--mask={pattern}"));
+            masks.variables += &environment(&format!("MASK{index}={pattern}"));
+            masks.shell_options += &format!(" --mask=\"$MASK{index}\"");
+        }
+        Ok(masks)
+    }
 }
 
 /// Returns the unit's variables, and the shell command that uses them. The document's values reach the shell

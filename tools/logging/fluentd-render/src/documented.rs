@@ -7,7 +7,7 @@ use crate::render;
 use crate::setup::tests::setup;
 
 /// The documented options of each Fluentd section, by section name and `@type`, with their sources.
-const FLUENTD_OPTIONS: [(&str, &str, &str); 13] = [
+const FLUENTD_OPTIONS: [(&str, &str, &str); 15] = [
     // <https://docs.fluentd.org/input/monitor_agent>
     ("source", "monitor_agent", "bind port tag emit_interval include_config include_retry"),
     // <https://docs.fluentd.org/input/tail>
@@ -38,6 +38,9 @@ const FLUENTD_OPTIONS: [(&str, &str, &str); 13] = [
         "kubernetes_metadata",
         "kubernetes_url apiVersion ca_file verify_ssl cache_size cache_ttl watch annotation_match",
     ),
+    // <https://docs.fluentd.org/filter/grep>
+    ("filter", "grep", ""),
+    ("exclude", "", "key pattern"),
     // <https://docs.fluentd.org/filter/record_transformer>
     ("filter", "record_transformer", "enable_ruby auto_typecast renew_record keep_keys remove_keys"),
     // <https://github.com/uken/fluent-plugin-elasticsearch/blob/master/README.ElasticsearchGenID.md>

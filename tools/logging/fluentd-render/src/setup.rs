@@ -27,7 +27,7 @@ pub(crate) struct Options {
     /// Do not ship the logs of these namespaces
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_name)]
     exclude_namespace: Vec<String>,
-    /// Do not ship the logs of pods with the annotation fluentbit.io/exclude: "true"
+    /// Do not ship the logs of pods with the annotation fluentbit.io/exclude: "true", even with `logging.exclude_annotated: false`
     #[arg(long)]
     exclude_annotated: bool,
     /// Data stream or index for the journal of the nodes; only with --engine bareplane [default: not shipped]
@@ -70,6 +70,8 @@ pub(crate) struct Setup {
     index: String,
     excluded_namespaces: Vec<String>,
     exclude_annotated: bool,
+    /// The document's masks, each as a YAML string in which Kubernetes expands nothing.
+    masks: Vec<String>,
     journal: Option<String>,
     secret: Option<String>,
     /// Whether the Secret has a token as its `password`, and no `username`.
@@ -168,7 +170,8 @@ impl Setup {
             index,
             excluded_namespaces: options.exclude_namespace.clone(),
             exclude_annotated: options.exclude_annotated
-                || logging.is_some_and(|logging| logging.exclude_annotated),
+                || logging.is_none_or(|logging| logging.exclude_annotated),
+            masks: quote_masks(logging.map_or(&[], |logging| &logging.masks), engine)?,
             max_spool_bytes: logging.and_then(|logging| logging.max_spool_bytes.clone()),
             journal: options.journal.clone(),
             secret,
@@ -183,6 +186,19 @@ impl Setup {
             path,
         })
     }
+}
+
+fn quote_masks(patterns: &[String], engine: Engine) -> cli::Result<Vec<String>> {
+    if engine != Engine::Bareplane && !patterns.is_empty() {
+        return Err(Error::invalid(RENDER_CONTEXT, "logging.masks needs --engine bareplane"));
+    }
+
+    let mut quoted = Vec::new();
+    for (index, pattern) in patterns.iter().enumerate() {
+        log_masks::Regex::new(pattern).invalid(format!("reading logging.masks[{index}]"))?;
+        quoted.push(quoting::yaml_string(&pattern.replace('$', "$$")));
+    }
+    Ok(quoted)
 }
 
 fn warn_of_withheld_login(platform: &Platform, options: &Options, url: &str) {

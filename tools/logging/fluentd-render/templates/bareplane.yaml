@@ -14,7 +14,7 @@
             - --exclude=/var/log/pods/{{ name }}_*/**
 {% endfor %}
             - --into
-            - log-parse --checkpoint /state/parsed --pods /state/known | kube-enrich --node "$NODE_NAME" --state /state/known{{ " --exclude-annotated" if exclude_annotated else "" }} | {{ ship }} --index {{ index }} --reject /state/rejected
+            - log-parse --checkpoint /state/parsed --pods /state/known{% for _ in masks %} --mask="$MASK{{ loop.index0 }}"{% endfor %} | kube-enrich --node "$NODE_NAME" --state /state/known{{ " --exclude-annotated" if exclude_annotated else "" }} | {{ ship }} --index {{ index }} --reject /state/rejected
             - /var/log/pods/*/*/*.log
 {% include "container.yaml" %}
 {% include "own.yaml" %}
@@ -34,6 +34,9 @@
             - --state=/state/journal
             - --metrics=/state/journal.prom
             - --directory=/var/log/journal
+{% for _ in masks %}
+            - --mask=$(MASK{{ loop.index0 }})
+{% endfor %}
             - --roll-age=2s
 {% if max_spool_bytes %}
             - --max-spool-bytes={{ max_spool_bytes }}

@@ -2,6 +2,9 @@
           env:
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{% for mask in masks %}
+            - {name: MASK{{ loop.index0 }}, value: {{ mask }}}
+{% endfor %}
 {% if engine == "fluentd" %}
             # Without it, each node's Fluentd would watch all pods of the cluster.
             - name: K8S_NODE_NAME

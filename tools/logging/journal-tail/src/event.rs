@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use data_encoding::{BASE64, BASE64URL_NOPAD};
+use log_masks::Regex;
 use sha2::{Digest, Sha256};
 
 use crate::entry::Entry;
@@ -37,6 +38,74 @@ const MAPPED_FIELDS: [(&str, &str); 4] = [
     ("_HOSTNAME", "host.name"),
 ];
 
+/// The fields that say where an entry comes from, and hold nothing that a program was given.
+const HARMLESS_FIELDS: [&str; 33] = [
+    "PRIORITY",
+    "SYSLOG_FACILITY",
+    "SYSLOG_PID",
+    "MESSAGE_ID",
+    "CODE_FILE",
+    "CODE_LINE",
+    "CODE_FUNC",
+    "ERRNO",
+    "UNIT",
+    "USER_UNIT",
+    "JOB_TYPE",
+    "JOB_RESULT",
+    "UNIT_RESULT",
+    "EXIT_CODE",
+    "EXIT_STATUS",
+    "CONTAINER_ID",
+    "CONTAINER_NAME",
+    "COREDUMP_UNIT",
+    "COREDUMP_EXE",
+    "COREDUMP_SIGNAL",
+    "_TRANSPORT",
+    "_UID",
+    "_GID",
+    "_COMM",
+    "_EXE",
+    "_BOOT_ID",
+    "_MACHINE_ID",
+    "_SYSTEMD_CGROUP",
+    "_SYSTEMD_SLICE",
+    "_SYSTEMD_USER_UNIT",
+    "_SYSTEMD_INVOCATION_ID",
+    "_KERNEL_DEVICE",
+    "_KERNEL_SUBSYSTEM",
+];
+
+/// What an event may show of its entry.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct ContentArgs {
+    /// Add these journal fields to `app`; `*` is any text [default: those that hold no secrets]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    fields: Vec<String>,
+    /// Replace the text that matches with ***; can be repeated
+    #[arg(long = "mask", value_name = "REGEX")]
+    masks: Vec<Regex>,
+}
+
+impl ContentArgs {
+    fn selects(&self, name: &[u8]) -> bool {
+        if self.fields.is_empty() {
+            return HARMLESS_FIELDS.iter().any(|field| field.as_bytes() == name);
+        }
+        let name = String::from_utf8_lossy(name);
+        self.fields.iter().any(|pattern| values::wildcard::matches(pattern, &name))
+    }
+
+    /// Writes UTF-8 as a JSON string, and any other value as `{"base64":"…"}`.
+    fn write_value(&self, value: &[u8], rows: &mut Vec<u8>) {
+        if let Ok(text) = str::from_utf8(value) {
+            return ndjson::quote(&log_masks::apply(&self.masks, text), rows);
+        }
+        rows.extend_from_slice(b"{\"base64\":\"");
+        rows.extend_from_slice(BASE64.encode(value).as_bytes());
+        rows.extend_from_slice(b"\"}");
+    }
+}
+
 /// A journal entry with the metadata that was parsed from its message.
 #[derive(Debug)]
 pub(crate) struct Event<'a> {
@@ -69,9 +138,8 @@ impl<'a> Event<'a> {
             || has_field("_UID", "0") && (names_unit("OBJECT_SYSTEMD_UNIT") || names_unit("COREDUMP_UNIT"))
     }
 
-    /// Appends the event to `rows` as one JSON line. `app` gets the fields in `selected`, or all if that is
-    /// empty.
-    pub(crate) fn write(&self, cursor: &Cursor, selected: &[String], rows: &mut Vec<u8>) {
+    /// Appends the event to `rows` as one JSON line.
+    pub(crate) fn write(&self, cursor: &Cursor, content: &ContentArgs, rows: &mut Vec<u8>) {
         let write_field = |name: &str, value: &str, rows: &mut Vec<u8>| {
             rows.push(b',');
             ndjson::quote(name, rows);
@@ -84,7 +152,11 @@ impl<'a> Event<'a> {
         ndjson::quote(&event_id(cursor), rows);
         write_field("@timestamp", &time, rows);
         if let Some((_, message)) = self.entry.fields().find(|(name, _)| *name == b"MESSAGE") {
-            write_field("message", &String::from_utf8_lossy(message), rows);
+            write_field(
+                "message",
+                &log_masks::apply(&content.masks, &String::from_utf8_lossy(message)),
+                rows,
+            );
         }
         if let Some(level) = self.level.and_then(|level| level.to_possible_value()) {
             write_field("log.level", level.get_name(), rows);
@@ -109,20 +181,18 @@ impl<'a> Event<'a> {
                 write_field(event_field, value, rows);
             }
         }
-        self.write_app_fields(selected, rows);
+        self.write_app_fields(content, rows);
         rows.extend_from_slice(b"}\n");
     }
 
-    /// Writes the journal fields that have no top-level field into `app`, unchanged.
-    fn write_app_fields(&self, selected: &[String], rows: &mut Vec<u8>) {
+    /// Writes the selected journal fields that have no top-level field into `app`.
+    fn write_app_fields(&self, content: &ContentArgs, rows: &mut Vec<u8>) {
         let start = rows.len();
         rows.extend_from_slice(b",\"app\":{");
         let fields_start = rows.len();
         let indexed_fields = || self.entry.fields().enumerate();
         for (position, (name, value)) in indexed_fields() {
-            let is_selected =
-                selected.is_empty() || selected.iter().any(|field_name| field_name.as_bytes() == name);
-            if !is_selected || name.starts_with(b"__") {
+            if !content.selects(name) || name.starts_with(b"__") {
                 continue;
             }
             let mut occurrences = indexed_fields().filter(|(_, (field_name, _))| *field_name == name);
@@ -144,11 +214,11 @@ impl<'a> Event<'a> {
                 let occurrences = indexed_fields().filter(|(_, (field_name, _))| *field_name == name);
                 for (i, (_, (_, value))) in occurrences.enumerate() {
                     rows.push(if i == 0 { b'[' } else { b',' });
-                    write_value(value, rows);
+                    content.write_value(value, rows);
                 }
                 rows.push(b']');
             } else {
-                write_value(value, rows);
+                content.write_value(value, rows);
             }
         }
         if rows.len() == fields_start {
@@ -161,16 +231,6 @@ impl<'a> Event<'a> {
 
 fn is_from_kernel(entry: &Entry) -> bool {
     entry.text_field("_TRANSPORT") == Some("kernel")
-}
-
-/// Writes UTF-8 as a JSON string, and any other value as `{"base64":"…"}`.
-fn write_value(value: &[u8], rows: &mut Vec<u8>) {
-    if let Ok(text) = str::from_utf8(value) {
-        return ndjson::quote(text, rows);
-    }
-    rows.extend_from_slice(b"{\"base64\":\"");
-    rows.extend_from_slice(BASE64.encode(value).as_bytes());
-    rows.extend_from_slice(b"\"}");
 }
 
 /// Derives a stable, unique event ID from the cursor. Cloned hosts get different IDs, because the cursor
@@ -198,10 +258,10 @@ mod tests {
     }
 
     fn to_event(text: &[u8], selected: &[&str]) -> Value {
-        let selected: Vec<_> = selected.iter().map(|&name| name.to_owned()).collect();
+        let fields = selected.iter().map(|&name| name.to_owned()).collect();
         let mut rows = Vec::new();
         let cursor = Cursor("s=a;i=1;b=b;m=1;t=6473e373493e8;x=1".to_owned());
-        Event::new(&entry(text)).write(&cursor, &selected, &mut rows);
+        Event::new(&entry(text)).write(&cursor, &ContentArgs { fields, masks: Vec::new() }, &mut rows);
         serde_json::from_slice(&rows).unwrap()
     }
 
@@ -209,7 +269,7 @@ mod tests {
     fn preserves_all_fields_of_an_entry() {
         let bytes = b"__CURSOR=c\nMESSAGE=a\xff\nPRIORITY=3\n_PID=7\n_COMM=x\nN=1\nN=2";
         assert_eq!(
-            to_event(bytes, &[]),
+            to_event(bytes, &["*"]),
             json!({
                 "_id": "kh4Qx_GaC2K-rqXTK8_L",
                 "@timestamp": "2025-12-31T12:00:00.001Z",
@@ -222,6 +282,14 @@ mod tests {
         );
         assert_eq!(to_event(bytes, &["N"])["app"], json!({"N": ["1", "2"]}));
         assert_eq!(to_event(b"MESSAGE=a", &[])["app"], Value::Null);
+    }
+
+    #[test]
+    fn ships_no_secret_by_default() {
+        let event =
+            to_event(b"MESSAGE=password=a\n_UID=7\n_CMDLINE=b\nCOREDUMP_ENVIRON=c\nSYSLOG_RAW=d\nOWN=e", &[]);
+        assert_eq!(event["message"], "password=***");
+        assert_eq!(event["app"], json!({"_UID": "7"}));
     }
 
     #[test]

@@ -17,8 +17,10 @@
 //! # Events
 //! `_id` is unique, and the same when an entry is read again. `@timestamp` is the time of the journal,
 //! with microseconds. The other fields are `message`, `log.level`, `process.name`, `process.pid`,
-//! `systemd.unit` and `host.name`. All other fields of the journal are in `app`, or only those of
-//! `--fields`: as text, as a list if a name repeats, or as `{"base64":"…"}` if the value is not UTF-8.
+//! `systemd.unit` and `host.name`. `app` has the journal's fields that hold no secrets, such as `_UID`, `_EXE`, `UNIT`,
+//! `MESSAGE_ID`, `CODE_FILE` and `COREDUMP_SIGNAL`, but no command line, environment or field of a program's own.
+//! `--fields` names those to take instead: as text, as a list if a name repeats, or as `{"base64":"…"}` if the value is
+//! not UTF-8. Text is masked as in log-parse(1).
 //!
 //! The journal gives all messages of the kubelet and containerd the level `info`. journal-tail takes
 //! the real level and the pod (`kubernetes.pod.uid` and similar fields) from the message, also the pod
@@ -70,9 +72,8 @@ struct Args {
     /// Only entries of this level or more severe
     #[arg(long, value_name = "LEVEL")]
     priority: Option<event::Level>,
-    /// Only add these journal fields to `app` [default: all]
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    fields: Vec<String>,
+    #[command(flatten)]
+    content: event::ContentArgs,
     /// Directory of the journal [default: that of this machine]
     #[arg(long, value_name = "DIR")]
     directory: Option<PathBuf>,

@@ -280,7 +280,7 @@ impl<'a> Tailer<'a> {
             let (time, bytes) = (format_time(cursor), entry.truncated_bytes);
             cli::warn(format!("the entry of {time} is too long: its last {bytes} bytes are cut off"));
         }
-        event.write(cursor, &self.args.fields, rows);
+        event.write(cursor, &self.args.content, rows);
         self.counts.delivered += 1;
         true
     }

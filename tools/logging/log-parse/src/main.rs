@@ -67,6 +67,9 @@
 //! INFO login token=***
 //! ```
 //!
+//! Three forms are always masked: the password in a URL, a bearer token, and a value after a name that ends in `password`
+//! or `passwd`, as in `DB_PASSWORD=x` or `"password":"x"`.
+//!
 //! # Fields
 //! `_id` is unique, and the same when a line is read again; it needs the output of log-tail. Names follow the
 //! Elastic Common Schema: `@timestamp`, `message`, `log.level`, `log.logger`, `log.origin.…`, `process.…`,

@@ -356,8 +356,9 @@ impl Log {
         while index < self.segments.len() && emitted_bytes < max_bytes {
             let has_newer_data = Some(index) < newest_with_data;
             let segment = &mut self.segments[index];
-            let is_complete = flush_partial
-                || (has_newer_data || segment.name.is_none()) && segment.is_idle_for(DELETED_IDLE_TIMEOUT);
+            let is_quiet =
+                segment.is_idle_for(DELETED_IDLE_TIMEOUT) || segment.is_unchanged_for(DELETED_IDLE_TIMEOUT);
+            let is_complete = flush_partial || (has_newer_data || segment.name.is_none()) && is_quiet;
             let outcome =
                 segment.read_lines(buffer, is_complete).map_err(|error| self.read_error = Some(error));
             match outcome.unwrap_or(ReadOutcome::Pending) {

@@ -274,6 +274,12 @@ impl Segment {
         self.last_read_at.elapsed() >= duration
     }
 
+    /// Whether nothing was written for this long, by the last measurement. That also covers the time before this run.
+    pub(crate) fn is_unchanged_for(&self, duration: Duration) -> bool {
+        let Ok(modified_ns @ 1..) = u64::try_from(self.verified_at_ns) else { return false };
+        (UNIX_EPOCH + Duration::from_nanos(modified_ns)).elapsed().is_ok_and(|age| age >= duration)
+    }
+
     /// Updates `bytes` to the current size of the file, and notices if it was rewritten.
     pub(crate) fn measure(&mut self) -> io::Result<()> {
         if let Some(file) = &self.file {

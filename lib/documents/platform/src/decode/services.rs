@@ -230,7 +230,12 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
         shipper: keys.optional("shipper", decode_login),
         image: keys.optional("image", rules::config_token),
         max_spool_bytes: keys.optional("max_spool_bytes", size),
-        exclude_annotated: keys.optional_or("exclude_annotated", false, Field::boolean),
+        exclude_annotated: keys.optional_or(
+            "exclude_annotated",
+            defaults::exclude_annotated(),
+            Field::boolean,
+        ),
+        masks: keys.optional_or("masks", Vec::new(), |f| f.list(line)),
         audit: keys.optional_or("audit", false, Field::boolean),
         dashboards: keys.optional("dashboards", line),
     };

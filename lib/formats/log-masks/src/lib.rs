@@ -1,0 +1,140 @@
+//! Hides secrets in a line before it is parsed, so that no field of the event has them.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+pub use regex::Regex;
+
+const MASK: &str = "***";
+/// The end of the name of a password.
+const NAME: &str = "(?:[Pp]assw(?:or)?d|PASSW(?:OR)?D)";
+
+/// Matches each line that a built-in pattern may match. Most lines need only this search.
+static SUSPECT: LazyLock<Regex> = LazyLock::new(|| compile("assw|ASSW|earer |@"));
+
+/// The forms that are certain to be secrets. None takes a quote or half an escape out of a JSON string.
+static SECRETS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
+    [
+        compile(r#"://[^ \t/:@"]*:([^ \t/"\\]+)@"#),
+        compile("[Bb]earer ([A-Za-z0-9._~+/-]{16,}=*)"),
+        compile(&format!(r#"{NAME}" ?: ?"((?:[^"\\]|\\.)+)""#)),
+        compile(&format!(r#"{NAME}(?:=|\\" ?: ?)\\"([^"\\]+)"#)),
+        compile(&format!(r#"{NAME}='([^'"\\]+)"#)),
+        compile(&format!(r#"{NAME}=([^ \t\n&"'\\]+)"#)),
+    ]
+});
+
+/// In JSON, this quote would be the end of a string.
+static QUOTED_SECRET: LazyLock<Regex> = LazyLock::new(|| compile(&format!(r#"{NAME}="((?:[^"\\]|\\.)+)""#)));
+
+#[expect(clippy::expect_used, reason = "the patterns are constants")]
+fn compile(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("a valid pattern")
+}
+
+/// Replaces the matches of the user's patterns, and then the certain forms of secrets: a URL's password, a bearer
+/// token, and the value of a field whose name ends in `password` or `passwd`.
+///
+/// Of a pattern with a group, only the first group is replaced.
+#[inline]
+pub fn apply<'a>(patterns: &[Regex], line: &'a str) -> Cow<'a, str> {
+    let mut line = replace_all(patterns, line.into());
+    if !SUSPECT.is_match(&line) {
+        return line;
+    }
+
+    if !line.starts_with('{') {
+        line = replace_all(std::slice::from_ref(&QUOTED_SECRET), line);
+    }
+    replace_all(&*SECRETS, line)
+}
+
+fn replace_all<'a>(patterns: &[Regex], line: Cow<'a, str>) -> Cow<'a, str> {
+    patterns.iter().fold(line, |line, pattern| replace(pattern, &line).map_or(line, Cow::Owned))
+}
+
+/// Returns `None` if the pattern does not match.
+fn replace(pattern: &Regex, line: &str) -> Option<String> {
+    let (mut masked, mut end, mut quotes) = (None::<String>, 0, Quotes::default());
+    let is_json = line.starts_with("{\"");
+    let secrets = pattern.captures_iter(line).filter_map(|groups| groups.get(1).or_else(|| groups.get(0)));
+    for secret in secrets.filter(|secret| !secret.is_empty()) {
+        if secret.end() <= end {
+            continue;
+        }
+        let (mut range, mut mask) = (secret.start().max(end)..secret.end(), MASK);
+        let is_numeric = |c: char| c.is_ascii_digit() || "+-.".contains(c);
+        if is_json && !quotes.is_open_at(line, range.start) && secret.as_str().chars().all(is_numeric) {
+            // A number becomes a string, so that the line stays JSON.
+            range.start = end + line[end..range.start].trim_end_matches(is_numeric).len();
+            range.end = line.len() - line[range.end..].trim_start_matches(is_numeric).len();
+            mask = "\"***\"";
+        }
+        masked.get_or_insert_default().extend([&line[end..range.start], mask]);
+        end = range.end;
+    }
+    masked.map(|masked| masked + &line[end..])
+}
+
+/// Follows the strings of a JSON line from left to right.
+#[derive(Default)]
+struct Quotes {
+    position: usize,
+    is_open: bool,
+}
+
+impl Quotes {
+    fn is_open_at(&mut self, line: &str, position: usize) -> bool {
+        while self.position < position {
+            let byte = line.as_bytes()[self.position];
+            self.is_open ^= byte == b'"';
+            self.position += if byte == b'\\' { 2 } else { 1 };
+        }
+        self.is_open
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hides_the_match_or_its_group_and_keeps_json_valid() {
+        let patterns = [r"password=(\w+)", r"\d{16}"].map(|pattern| Regex::new(pattern).unwrap());
+        for (line, expected) in [
+            ("a password=x1 and password=y", "a password=*** and password=***"),
+            (r#"{"a":"\"4111111111111111","b":4111111111111111.5}"#, r#"{"a":"\"***","b":"***"}"#),
+            ("nothing to hide", "nothing to hide"),
+        ] {
+            assert_eq!(apply(&patterns, line), expected);
+        }
+    }
+
+    #[test]
+    fn hides_the_certain_forms_without_a_pattern() {
+        for (line, expected) in [
+            ("to postgres://app:s3@c@db:5432/shop failed", "to postgres://app:***@db:5432/shop failed"),
+            ("Authorization: Bearer eyJhbGciOi.JIUzI1NiJ9== sent", "Authorization: Bearer *** sent"),
+            ("GET /login?user=a&password=x%20y&z=1", "GET /login?user=a&password=***&z=1"),
+            (r#"DB_PASSWORD="a \" b" passwd='c d' e"#, r#"DB_PASSWORD="***" passwd='***' e"#),
+            (r#"{"password": "a\"b","newPassword":"c"}"#, r#"{"password": "***","newPassword":"***"}"#),
+            (
+                r#"{"body":"{\"password\":\"a\"} password=b"}"#,
+                r#"{"body":"{\"password\":\"***\"} password=***"}"#,
+            ),
+        ] {
+            assert_eq!(apply(&[], line), expected);
+        }
+    }
+
+    #[test]
+    fn leaves_what_only_speaks_of_secrets() {
+        for line in [
+            "Failed password for root from 192.0.2.7; invalid password: too short",
+            "Bearer authentication failed for ann@example.org at https://shop.lan:8443/a@b",
+            r#"{"message":"set password=","user":"ann","password_changed":"yes"}"#,
+        ] {
+            assert_eq!(apply(&[], line), line);
+        }
+    }
+}
