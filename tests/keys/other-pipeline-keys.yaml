@@ -28,7 +28,7 @@ captures:
     publication: live
     prefix: live
     replicas: 1
-    on_new_table: approve
+    on_new_table: publish
     verify: {load_percent: 5, every: 1h}
     rules: {customers: {columns: [id, phone], clean: [{hash: {fields: [phone], key: env:KEY}}]}}
 sources:

@@ -14,7 +14,8 @@ drive() { "$PYICEBERG" -B "$ROOT/tests/oracles/capture_histories.py" "$SOURCE" "
 describe_history() {
   drive prepare
   describe_database "$1"
-  { grep -vE '^ +(on_new_table|verify):' pipeline.yaml && echo 'watch: {lag_for: 30s}'; } >initial.yaml
+  publish_new_tables
+  { cat pipeline.yaml && echo 'watch: {lag_for: 30s}'; } >initial.yaml
 }
 
 start_services() { job drive serve && SERVICES=$JOB; }

@@ -16,6 +16,8 @@ describe_database() {
   sed -i "s|# - {kind: warehouse|- {kind: warehouse|; s|loader@wh.lan/reports|app@127.0.0.1:$(cat "$WORK/pg/port")/warehouse|" pipeline.yaml
 }
 
+publish_new_tables() { sed -i 's/^    mode: .*/&\n    on_new_table: publish/' pipeline.yaml; }
+
 # shellcheck disable=SC2120 # tests pass options
 run_source() { db-capture run --pipeline pipeline.yaml --until now "$@"; }
 run_sinks() {

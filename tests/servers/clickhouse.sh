@@ -8,6 +8,8 @@
 # The user `app` has the password `app-secret`, and may only read.
 
 need_clickhouse() { [ -x /usr/sbin/clickhouse-server ] || apt_install clickhouse-server; }
+# The engine of a current release, without its server. Sets CHDB to a Python.
+need_chdb() { need_wheel CHDB chdb-core==26.12.0 chdb; }
 
 clickhouse_up() {
   local dir=$1 access='<networks><ip>127.0.0.1</ip></networks><quota>default</quota>'

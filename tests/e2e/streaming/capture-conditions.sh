@@ -25,7 +25,7 @@ pg "CREATE TABLE orders (id int PRIMARY KEY, amount numeric(8,2), at timestamp);
   CREATE TABLE users (id int PRIMARY KEY, secret text) PARTITION BY LIST (id); CREATE TABLE users1 PARTITION OF users DEFAULT;
   INSERT INTO users VALUES (1, 'private')"
 describe_database "postgres://app@127.0.0.1:$(cat source/port)/postgres?sslmode=verify-ca&sslrootcert=$WORK/source/tls/ca.crt&channel_binding=require"
-sed -i '/on_new_table/d; s/tables: \["\*"/&, "!users"/' pipeline.yaml
+publish_new_tables && sed -i 's/tables: \["\*"/&, "!users"/' pipeline.yaml
 copy_again orders parts
 pg 'INSERT INTO parts VALUES (1)'
 copy_again && assert_copied parts

@@ -28,7 +28,7 @@ for server in mariadb mysql; do
   my "CREATE TABLE orders (id int PRIMARY KEY, amount decimal(8,2), at datetime(3), mood enum('a', 'b')); INSERT INTO orders VALUES (1, 1.5, now(3), 'b'), (2, 0, NULL, 'a');
     CREATE TABLE items (id int PRIMARY KEY, o int, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE CASCADE); INSERT INTO items VALUES (1, 2);
     CREATE TABLE names (name varchar(9) PRIMARY KEY, n int); INSERT INTO names VALUES ('a', 1)"
-  describe_database "mysql://app@127.0.0.1:$(cat "$SOURCE/port")/shop"
+  describe_database "mysql://app@127.0.0.1:$(cat "$SOURCE/port")/shop" && publish_new_tables
   copy_again items names orders
   my "DELETE FROM orders WHERE id = 2; TRUNCATE names; INSERT INTO names VALUES ('b', 2); UPDATE names SET name = 'B'; FLUSH BINARY LOGS;
     ALTER TABLE orders ADD coupon text; CREATE INDEX i ON orders (amount); UPDATE orders SET coupon = 'c'"

@@ -36,7 +36,7 @@ version: 1
 name: $KIND
 databases: {shop: {url: "$URL", password: "env:SHOP_PASSWORD"}}
 kafka: {brokers: ["$KAFKA"]}
-captures: [{name: all, from: shop, mode: $MODE, prefix: $KIND-, tables: [$1], rules: {${2:-}}}]
+captures: [{name: all, from: shop, mode: $MODE, on_new_table: publish, prefix: $KIND-, tables: [$1], rules: {${2:-}}}]
 END
 }
 # assert_check PUBLISHED FAILING WARNINGS TABLES [RULES]: the tables that are published and that fail, and the number of warnings.

@@ -23,7 +23,7 @@ postgres_do pg -c 'ALTER ROLE app NOREPLICATION'
 expect 0 env P=app-secret bareplane init pipeline --url "$URL" --password env:P --out -
 assert_stderr 'ALTER ROLE "app" REPLICATION' && grep -q 'mode: snapshot' "$OUT"
 postgres_do pg -c 'ALTER ROLE app REPLICATION'
-describe_database "$URL"
+describe_database "$URL" && publish_new_tables
 assert_failing 'step-silent database' 'step-silent copy' 'step-silent warehouse'
 copy_again empty keyless kinds orders parts ranks
 pg "UPDATE orders SET amount = -amount; UPDATE orders SET id = id + 100 WHERE id < 5; DELETE FROM orders WHERE id % 3 = 0;
@@ -82,7 +82,7 @@ pg "SELECT pg_drop_replication_slot('bareplane_shop_database'); DELETE FROM empt
 copy_again added empty kinds orders parts ranks && assert_equal_except
 proved "expired messages, emptied copies and a lost slot are repaired without a person; an idle table needs nothing"
 
-sed -i '/on_new_table/d; s/# rules:/rules:/' pipeline.yaml
+sed -i 's/# rules:/rules:/' pipeline.yaml
 pg "CREATE TABLE customers (id int PRIMARY KEY, name text, card text); INSERT INTO customers VALUES (1, 'a', 'private-1111')"
 copy_again customers
 pg "ALTER TABLE customers ADD iban text; UPDATE customers SET iban = 'private', card = 'private-2222'; CREATE TABLE backup AS TABLE customers;

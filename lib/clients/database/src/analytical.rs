@@ -6,9 +6,11 @@
 mod clickhouse;
 mod redshift;
 
+use std::sync::Arc;
+
 use streaming_records::{Relation, SourceColumns};
 
-pub use self::clickhouse::array_to_json as clickhouse_array_to_json;
+pub use self::clickhouse::nested_to_json as clickhouse_nested_to_json;
 use crate::column_types::{self, SinkType};
 use crate::overlap::{self, Selection};
 use crate::postgres::value::{self, JsonType};
@@ -32,18 +34,26 @@ pub(crate) struct Column {
 }
 
 /// Rewrites the text of a value.
-type Conversion = fn(&[u8]) -> Vec<u8>;
+type Conversion = Arc<dyn Fn(&[u8]) -> Vec<u8> + Send + Sync>;
 
 /// A connection, with the SQL of its system.
 pub(crate) trait Session {
     fn relations(&mut self) -> Result<Vec<Relation>>;
     fn columns(&mut self, table: &Relation) -> Result<Vec<Column>>;
     fn quote_identifier(&self, name: &str) -> String;
+    /// Returns what follows FROM in a query of a table's rows.
+    fn table_expression(&mut self, table: &Relation) -> Result<String> {
+        Ok(self.quote_table(table))
+    }
     /// Returns the SQL for a value that the column's expression has given.
     fn literal(&self, column: &Column, text: &str) -> String;
     /// Starts a query of these expressions. `rest` begins with FROM.
     fn start(&mut self, expressions: &[&str], rest: &str) -> Result<()>;
     fn next_row(&mut self) -> Result<Option<Row>>;
+
+    fn quote_table(&self, table: &Relation) -> String {
+        format!("{}.{}", self.quote_identifier(&table.schema), self.quote_identifier(&table.local_name))
+    }
 
     /// Runs a query whose result is small.
     fn query(&mut self, expressions: &[&str], rest: &str) -> Result<Vec<Vec<String>>> {
@@ -70,7 +80,7 @@ pub(crate) fn connect(
 pub(crate) struct Reader {
     session: Box<dyn Session>,
     options: ReadOptions,
-    /// The quoted name.
+    /// The table, as it follows FROM.
     table: String,
     /// The output columns, followed by the cursor's.
     selected: Vec<Column>,
@@ -127,7 +137,7 @@ impl Reader {
         };
         let output = if options.columns.is_empty() { catalog.clone() } else { find_all(&options.columns)? };
         let cursor = find_all(&options.cursor)?;
-        let table = [&table.schema, &table.local_name].map(|name| session.quote_identifier(name)).join(".");
+        let table = session.table_expression(table)?;
         let start_bound = options.start_bound(cursor.len(), (cursor.len(), false))?;
         let clauses = clauses(&*session, &cursor, Selection::From(start_bound.as_ref()), &options);
         Ok(Self {
@@ -154,7 +164,7 @@ impl Reader {
             if matches!(column.json_type, JsonType::Json) && text.as_deref().is_some_and(json::is_null) {
                 json_nulls.push(column.name.clone());
             }
-            match (text, column.convert) {
+            match (text, &column.convert) {
                 (None, _) => batch.lines.extend_from_slice(b"null"),
                 (Some(text), Some(convert)) => {
                     value::write(&column.json_type, &convert(text), &mut batch.lines);

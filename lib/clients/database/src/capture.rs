@@ -42,6 +42,9 @@ pub struct LogOptions {
     pub accept_gaps: bool,
     /// Whether to follow a table whose selected columns include no key.
     pub accept_no_key: bool,
+    /// Whether the caller takes another snapshot of a table whose bookmark [lacks cascades](Bookmark::lacks_cascades).
+    /// The actions of foreign keys are then no reason not to follow it.
+    pub repairs_cascades: bool,
     /// The table that will have a [`Report`]. It must be the only one that is followed.
     pub reported_table: Option<String>,
     /// Decides when to stop waiting for the database.
@@ -145,6 +148,10 @@ pub trait ChangeLog {
     /// Fails if the log cannot have all changes of a table, and changes nothing. The publication must be the user's.
     fn check_table(&mut self, _options: &ReadOptions) -> Result<()> {
         Ok(())
+    }
+    /// Returns why only snapshots could copy a table, if that is so, and changes nothing.
+    fn find_gap(&mut self, _options: &ReadOptions) -> Result<Option<Warning>> {
+        Ok(None)
     }
     /// Returns why the server gets none of the application's changes, if it does not.
     fn find_standstill(&mut self) -> Result<Option<String>> {

@@ -51,7 +51,7 @@ mod wait;
 
 #[cfg(not(minimal_build))]
 #[doc(hidden)]
-pub use analytical::clickhouse_array_to_json;
+pub use analytical::clickhouse_nested_to_json;
 pub use description::{Description, ReadKind};
 pub use error::{Error, Result};
 #[cfg(not(minimal_build))]

@@ -51,7 +51,7 @@ pub struct Capture {
     /// The columns and cleaning rules of single tables, by table name.
     #[serde(default)]
     pub rules: BTreeMap<String, TableRules>,
-    /// The handling of a table that appears after the first run, once the capture hides anything.
+    /// The handling of a table that appears after the first run, and of a new column of a table that hides anything.
     #[serde(default, skip_serializing_if = "is_default")]
     pub on_new_table: NewTables,
     /// The continuous comparison of the copies with the database.
@@ -59,15 +59,15 @@ pub struct Capture {
     pub verify: Verify,
 }
 
-/// The handling of a new table beside hidden ones.
+/// The handling of a new table or column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum NewTables {
     /// Publishes it, unless it looks like a copy of a hidden table.
-    #[default]
     Publish,
     /// Waits until the document names it, or a person requests its snapshot.
+    #[default]
     Approve,
 }
 
@@ -180,10 +180,8 @@ impl Capture {
 
     /// Whether a table that appears now waits for approval.
     pub fn needs_approval(&self, table: &str) -> bool {
-        let hides_anything = self.tables.iter().any(|entry| entry.starts_with('!'))
-            || self.rules.values().any(TableRules::hides_anything);
         let is_named = self.tables.iter().chain(self.rules.keys()).any(|entry| entry == table);
-        self.on_new_table == NewTables::Approve && hides_anything && !is_named
+        self.on_new_table == NewTables::Approve && !is_named
     }
 
     /// Returns the name under which the comparison runs and reports.

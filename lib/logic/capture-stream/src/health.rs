@@ -3,7 +3,7 @@
 use pipeline::{Capture, Sink, Size, Span};
 use records::{Finding, Rule, Severity, Status};
 
-use crate::{Heartbeat, Phase, Problem, State, Stream, TableState, now_ms};
+use crate::{Heartbeat, Phase, Problem, State, Stream, TableState, copy_name, now_ms};
 
 const TOOL: &str = "db-capture";
 const SILENT: Rule = Rule::new(TOOL, "step-silent", Severity::High, "the step makes no progress")
@@ -17,6 +17,12 @@ const INCOMPLETE: Rule = Rule::new(TOOL, "copy-incomplete", Severity::High, "the
 const COPYING: Rule =
     Rule::new(TOOL, "table-copying", Severity::Low, "the table is being copied").fix("wait");
 const LIMITED: Rule = Rule::new(TOOL, "table-limit", Severity::Low, "the table's copies have a limit");
+const LEFT_OVER: Rule = Rule::new(
+    TOOL,
+    "table-left-over",
+    Severity::Medium,
+    "the copies of a table keep rows, and get no deletes",
+);
 const STALLED: Rule =
     Rule::new(TOOL, "source-stalled", Severity::High, "the copies stand still with their source")
         .fix("start its replication, or name the primary in the URL");
@@ -153,6 +159,14 @@ impl Report<'_> {
 
     fn check_table(&mut self, name: &str, table: &TableState) {
         let target = format!("{}/{name}", self.stream.capture.name);
+        if table.is_left_over {
+            let topic = &table.topic;
+            self.add(&LEFT_OVER, Status::Warn, &target, "the document no longer selects it").fix(format!(
+                "drop the table {} in each lake and warehouse, and then delete the topics {topic} and {topic}.reject",
+                copy_name(topic)
+            ));
+            return;
+        }
         if matches!(table.phase, Phase::Dropped { problem: None, .. }) {
             self.add(
                 &LIMITED,
@@ -168,6 +182,13 @@ impl Report<'_> {
             self.add_problem(&target, name, problem);
         } else if let Some(reason) = table.phase.snapshot_reason().or(is_requested.then_some("on request")) {
             self.add(&COPYING, Status::Warn, &target, reason);
+        } else if table.phase.bookmark().is_some_and(|bookmark| bookmark.lacks_cascades) {
+            self.add(
+                &COPYING,
+                Status::Warn,
+                &target,
+                "the actions of its foreign keys wait for its next snapshot",
+            );
         }
         self.add_rejects(&target, name, &table.topic, table.rejected);
         for note in &table.notes {

@@ -16,6 +16,7 @@ mod comparison;
 mod digest;
 mod follower;
 mod health;
+mod left_over;
 mod observer;
 mod results;
 mod selection;
@@ -28,11 +29,13 @@ pub use comparison::{Comparison, Pass, Suspects, Verdict, VerifierState};
 pub use digest::Digester;
 pub use follower::{Change, Copies, CopyState, FollowOptions, Rejected, follow};
 pub use health::resnapshot_command;
+pub use left_over::find_left_over_slots;
 pub use observer::{Count, Observer};
 pub use results::ResultFollower;
 pub use selection::{Decision, Selection};
 pub use state::{
-    CopyStatus, Entry, Heartbeat, HiddenTable, Problem, SinkState, SourceState, State, StateReader, now_ms,
+    CopyStatus, Entry, Heartbeat, HiddenTable, Problem, SinkState, SourceState, State, StateReader,
+    WaitingColumns, now_ms,
 };
 pub use stream::{HEARTBEAT_INTERVAL, MAX_MESSAGE_BYTES, Stream, Writer, copy_name, warehouse_column};
 pub use streaming_records::{Marks, Position};

@@ -15,7 +15,8 @@ use crate::{Comparison, Position, Stream, TableState, VerifierState};
 pub(crate) const FORMAT_VERSION: u32 = 1;
 
 /// The start of the key of each kind of entry. Other messages are ignored.
-const KINDS: [&str; 10] = [
+const KINDS: [&str; 11] = [
+    "waiting",
     "source",
     "table",
     "sink",
@@ -106,6 +107,16 @@ pub struct HiddenTable {
     pub id: String,
 }
 
+/// The new columns of a table that wait for a person's approval.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WaitingColumns {
+    /// Their names.
+    pub names: Vec<String>,
+    /// The ID of the last request before they were found. Only a later one approves them.
+    pub request: u64,
+}
+
 /// The progress of a sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -159,6 +170,8 @@ pub enum Entry {
     Overlap(usize, Vec<(i64, String)>),
     /// A part of the keys that the rule `dedupe` of a source has seen, by its name; an empty one is removed.
     Keys(String, String),
+    /// The columns of a table that wait for approval; `None` if there are none.
+    Waiting(String, Option<WaitingColumns>),
 }
 
 /// A value with the version of its format.
@@ -195,12 +208,13 @@ impl Entry {
             Self::Checkpoint(..) => "checkpoint/".to_owned(),
             Self::Overlap(number, _) => format!("overlap/{number}"),
             Self::Keys(name, _) => format!("keys/{name}"),
+            Self::Waiting(name, _) => format!("waiting/{name}"),
         }
     }
 
     pub(crate) fn is_removal(&self) -> bool {
         match self {
-            Self::Table(_, None) | Self::Comparison(.., None) => true,
+            Self::Table(_, None) | Self::Comparison(.., None) | Self::Waiting(_, None) => true,
             Self::Overlap(_, rows) => rows.is_empty(),
             Self::Keys(_, text) => text.is_empty(),
             _ => false,
@@ -231,6 +245,8 @@ pub struct State {
     pub overlap: BTreeMap<usize, Vec<(i64, String)>>,
     /// The parts of the keys of `dedupe`, by their names.
     pub keys: BTreeMap<String, String>,
+    /// The columns that wait for approval, by table.
+    pub waiting: BTreeMap<String, WaitingColumns>,
 }
 
 impl State {
@@ -258,6 +274,8 @@ impl State {
             Entry::Checkpoint(checkpoint, parts) => self.checkpoint = Some((*checkpoint, parts)),
             Entry::Overlap(number, rows) => _ = self.overlap.insert(number, rows),
             Entry::Keys(name, text) => _ = self.keys.insert(name, text),
+            Entry::Waiting(name, Some(columns)) => _ = self.waiting.insert(name, columns),
+            Entry::Waiting(name, None) => _ = self.waiting.remove(&name),
         }
     }
 
@@ -269,6 +287,7 @@ impl State {
             }
             (Some(("overlap", number)), None) => self.overlap.retain(|part, _| part.to_string() != number),
             (Some(("keys", name)), None) => _ = self.keys.remove(name),
+            (Some(("waiting", name)), None) => _ = self.waiting.remove(name),
             (Some((kind, _)), Some(json)) if KINDS.contains(&kind) => self.insert(decode(json, context)?),
             _ => {}
         }

@@ -143,6 +143,15 @@ pub struct TableState {
     pub request: u64,
     /// The columns that were last published, before cleaning.
     pub columns: SourceColumns,
+    /// The names of the columns that a person has approved, if the rules hide anything.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub approved_columns: Vec<String>,
+    /// A digest of the keys with which its rows were hashed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash_keys: Option<String>,
+    /// Whether the document no longer selects it, while its topic exists. Its phase is then [`Phase::Dropped`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_left_over: bool,
     /// Its place in its life.
     #[serde(flatten, with = "stored_phase")]
     pub phase: Phase,

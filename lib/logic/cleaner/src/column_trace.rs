@@ -114,13 +114,17 @@ impl<'a> ColumnTrace<'a> {
             .join("; ")
     }
 
+    /// Returns the table's columns that may be published with all their content.
+    pub fn public_columns(&self) -> Vec<&'a str> {
+        let is_public = |name: &&String| self.derived_from(name).any(|column| column.treatment.is_none());
+        self.table.names().filter(is_public).map(String::as_str).collect()
+    }
+
     /// Returns the table's columns of which no rule hides anything. Since jq may hide any, it leaves only the key.
     pub(crate) fn safe_columns(&self) -> Vec<&'a str> {
-        let is_safe = |name: &&String| {
-            self.derived_from(name).any(|column| column.treatment.is_none())
-                && (!self.has_jq || self.table.key.contains(name))
-        };
-        self.table.names().filter(is_safe).map(String::as_str).collect()
+        let mut columns = self.public_columns();
+        columns.retain(|name| !self.has_jq || self.table.key.iter().any(|key| key == name));
+        columns
     }
 
     fn derived_from(&self, name: &str) -> impl Iterator<Item = &Column<'a>> {

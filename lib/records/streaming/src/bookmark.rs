@@ -20,6 +20,13 @@ pub struct Bookmark {
     pub unpublished: Vec<String>,
     /// Its entries in the catalog.
     pub fingerprint: Fingerprint,
+    /// The `MySQL` tables whose deletes may change this one by foreign keys, each with the positions of the columns whose
+    /// updates may. The log does not have those changes.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub parents: BTreeMap<String, BTreeSet<usize>>,
+    /// Whether such a delete or update has happened since the snapshot, so that another one is needed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_cascades: bool,
 }
 
 /// The entries of PostgreSQL's catalog that reveal changes of rows which are not in the log.

@@ -13,11 +13,9 @@ schedule: {every: @every@}
 captures:
   - name: database
     from: shop
-    # `*` also selects the tables that are created later, and `!` excludes.
+    # `!` excludes. A table that is created later waits for approval, unless you add `on_new_table: publish`.
     tables: @tables@
     mode: @mode@
-    # Once anything is hidden, a new table waits for approval.
-    on_new_table: approve
     # rules: {customers: {columns: [id, name, card], clean: [{mask: {card: 4}}]}}
 
 sinks:

@@ -1,7 +1,8 @@
 //! Decides whether a table may be published, and under which name.
 
-use capture_stream::{Decision, Selection, copy_name};
+use capture_stream::{Decision, Problem, Selection, copy_name};
 use cli::Error;
+use database::Warning;
 use pipeline::clean::Rule;
 use pipeline::{Capture, TableRules};
 use streaming_records::SourceColumns;
@@ -56,6 +57,14 @@ pub(crate) fn check_not_a_twin(
         .hint("give it an entry in `rules`, which may be empty, or exclude it from `tables`")),
         _ => Ok(()),
     }
+}
+
+/// Converts a warning of the database, without the advice that names options of db-extract.
+pub(crate) fn note(Warning { message, hint }: Warning) -> Problem {
+    let advice = hint
+        .split_once(" --")
+        .map_or(&*hint, |(start, _)| start.rsplit_once([',', ';']).map_or(start, |(first, _)| first));
+    Problem { message, fix: Some(advice.to_owned()), transient_since_ms: None }
 }
 
 /// Describes the change of a table that could break the readers of its copies, if there is one.

@@ -20,6 +20,12 @@ const ACCESS: Rule =
 const TABLE: Rule =
     Rule::new(TOOL, "table", Severity::High, "a table must be published as the document says");
 const ENTRY: Rule = Rule::new(TOOL, "entry", Severity::Medium, "a name that matches nothing has no effect");
+const SNAPSHOTS: Rule = Rule::new(
+    TOOL,
+    "snapshots-only",
+    Severity::Medium,
+    "only snapshots copy the table, since the log lacks changes",
+);
 
 pub(crate) fn run(
     pipeline: &Pipeline,
@@ -31,7 +37,7 @@ pub(crate) fn run(
         let relations = source.relations().context(&source.context)?;
         source.check_access().map(|()| (source, relations))
     });
-    let (source, relations) = match opened {
+    let (mut source, relations) = match opened {
         Ok(opened) => opened,
         Err(error) => return out.emit_findings([failure(&ACCESS, &capture.name, error)?]),
     };
@@ -43,7 +49,7 @@ pub(crate) fn run(
     for (name, decision) in &selection.tables {
         let target = format!("{}/{name}", capture.name);
         let findings = match decision {
-            Decision::Publish(_) => check_table(&source, &selection, name, &target)
+            Decision::Publish(_) => check_table(&mut source, &selection, name, &target)
                 .or_else(|error| failure(&TABLE, &target, error).map(|finding| vec![finding]))?,
             Decision::LeaveOut(exclusion) => {
                 let reason = exclusion
@@ -61,7 +67,7 @@ pub(crate) fn run(
 
 /// Makes the checks with which the snapshot of a table starts.
 fn check_table(
-    source: &Source,
+    source: &mut Source,
     selection: &Selection,
     name: &str,
     target: &str,
@@ -81,7 +87,13 @@ fn check_table(
         fix: entry.hint,
         ..ENTRY.finding(target, Status::Warn).with_current(entry.message)
     });
-    Ok(std::iter::once(TABLE.finding(target, Status::Pass).with_current(summary)).chain(entries).collect())
+
+    let mut findings = vec![TABLE.finding(target, Status::Pass).with_current(summary)];
+    findings.extend(entries);
+    if let Some(gap) = source.find_gap(name, &rules.columns).context(context)? {
+        findings.push(finding(&SNAPSHOTS, target, Status::Warn, &admission::note(gap)));
+    }
+    Ok(findings)
 }
 
 fn finding(rule: &Rule, target: &str, status: Status, problem: &Problem) -> Finding {

@@ -1,10 +1,12 @@
 //! What a run is to do: the capture, and the source that it stands for, if it does.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use cleaner::TableCleaner;
+use cleaner::{HashKey, TableCleaner};
 use cli::{Input, MetricsArgs};
+use pipeline::clean::Rule;
 use pipeline::{Capture, Mode, Pipeline, Source, TableRules};
 use streaming_records::SourceColumns;
 
@@ -62,14 +64,36 @@ impl<'a> Job<'a> {
         ])
     }
 
-    /// Compiles a table's rules for rows with these columns.
-    pub(crate) fn cleaner(&self, rules: &TableRules, columns: &SourceColumns) -> cli::Result<TableCleaner> {
+    fn with_located_keys(&self, rules: &TableRules) -> TableRules {
         let mut rules = rules.clone();
         // The keys of a source were located when the document was read.
         if self.source.is_none() {
             self.document.locate_secrets(&mut rules);
         }
-        TableCleaner::new(&rules.clean, columns, &cli::read_secret_bytes)
+        rules
+    }
+
+    /// Compiles a table's rules for rows with these columns.
+    pub(crate) fn cleaner(&self, rules: &TableRules, columns: &SourceColumns) -> cli::Result<TableCleaner> {
+        TableCleaner::new(&self.with_located_keys(rules).clean, columns, &cli::read_secret_bytes)
+    }
+
+    /// Returns a digest of the keys of the rules `hash`. `None` if there are none, or if one cannot be read, which
+    /// [`Self::cleaner`] reports.
+    pub(crate) fn hash_key_digest(&self, rules: &TableRules) -> Option<String> {
+        if !rules.has_masks() {
+            return None;
+        }
+
+        let mut digests = BTreeSet::new();
+        for rule in self.with_located_keys(rules).clean {
+            let Rule::Hash(hash) = rule else { continue };
+            let key = HashKey::read(&hash.key?, &cli::read_secret_bytes).ok()?;
+            // HMAC itself uses the plain digest of a long key.
+            let digest = files::sha256_hex(&[b"a check of the key ", &key.bytes[..]].concat());
+            digests.insert(digest[..16].to_owned());
+        }
+        if digests.is_empty() { None } else { Some(Vec::from_iter(digests).join(" ")) }
     }
 
     /// Returns the columns that a table has after its rules. Those of a source may remove or mask its key.

@@ -26,14 +26,22 @@
 //!
 //! In PostgreSQL, the slot and the publication are named `bareplane_PIPELINE_STEP`. If the user owns the tables, the
 //! step adds them to the publication, except those without a replica identity, whose updates would then fail. Otherwise an
-//! administrator creates the publication. When you remove a capture, drop both: a slot keeps the log for ever.
+//! administrator creates the publication. When you remove or rename a capture, drop both: a slot keeps the log for ever,
+//! and kafka-lag fails until the former step's state topic is deleted.
+//!
+//! The step never counts as a synchronous standby. If `synchronous_standby_names` has `*` or its `application_name`, it
+//! polls the slot. One idle connection waits for a shutdown, so that the stream ends within seconds, whatever is unread.
 //!
 //! A table is stopped if row security hides rows from the user, or if only snapshots could copy it and would show rows or
 //! columns that the publication leaves out. So is one with a value that is not UTF-8, in a database with `SQL_ASCII`.
 //!
 //! A table whose changes are not all in the log is copied whole instead, after `every` and in each run with `--until`.
-//! This concerns a table without a key, an unlogged or unpublished one, and in `MySQL` one that a foreign key's action or
-//! an XA transaction changes. kafka-lag names each with its remedy. `mode: snapshot` treats all tables so.
+//! This concerns a table without a key, an unlogged or unpublished one, and in `MySQL` one that an XA transaction or
+//! a foreign key to another database changes. `check` and kafka-lag name each with its remedy. `mode: snapshot` treats all tables so.
+//!
+//! `MySQL` before 9.6 and `MariaDB` do not log what `ON DELETE CASCADE` and the like do to a table. Its own changes are
+//! read from the log. After a delete in a parent, or an update of a referenced column, it is also copied again: after a
+//! pause of 19 times its last snapshot, at most `every`. Until then its copies keep the rows that the action has changed.
 //!
 //! # Names
 //! The entries of `tables` and `rules`, and the columns of rules, are compared with the database at the start and whenever it
@@ -52,7 +60,11 @@
 //! - Any other new key, a renamed column, or a type that cannot hold the old values stops that table. Its copies stay as they
 //!   are until `resnapshot`. A column that is dropped while another is added counts as renamed.
 //! - The copies of a dropped or renamed table keep their rows.
-//! - With `on_new_table: approve`, a new table is stopped until a person approves it, once the document hides anything.
+//! - A new table is stopped until a person approves it. So is one with a new or renamed column that would be published,
+//!   if its rules hide anything and list no `columns`. A request for its snapshot approves it, if it is made after the
+//!   alarm; `resnapshot --waiting` takes all. `on_new_table: publish` ends both waits.
+//! - A table is copied again if the key of its `hash` changes. One that the document no longer selects keeps its topic and
+//!   its copies, and kafka-lag warns until that topic is deleted.
 //! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
 //!   `MySQL` and `SQLite` have no IDs of tables, so there a new table is stopped if it has the column names of a hidden one, or
 //!   appears while one vanishes. So is a detached partition of it, and its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.
@@ -79,8 +91,8 @@
 //! `never_deleted`. Otherwise that takes `resnapshot`, and its snapshot is one Kafka transaction. New rules apply to the
 //! next rows. `dedupe` keeps digests of its keys in the state topic, about 30 bytes each, until the next snapshot.
 //!
-//! A cursor never passes an open transaction; see db-extract(1). The state topic holds its last values, also if a rule
-//! hides these columns. If a cursor on the key feeds a store or a query over the table, the rows behind it are read again in
+//! A cursor never passes an open transaction; see db-extract(1). The state topic holds its last values, so no rule
+//! may hide a text among them. If a cursor on the key feeds a store or a query over the table, the rows behind it are read again in
 //! 5 % of the time, up to 2 GiB. After an edit or a delete, the table is then copied again, or kafka-lag fails if that
 //! could harm a reader. `never_edited` with `never_deleted` ends this comparison.
 //!
@@ -110,7 +122,7 @@
 //! do not delete it. A second source replaces the first.
 //!
 //! # Limits
-//! At most 2000 tables. A row of more than 16 MiB is rejected. A transaction of the database must be published within
+//! At most 2000 tables; a further one is stopped. A row of more than 16 MiB is rejected. A transaction of the database must be published within
 //! Kafka's `transaction.timeout.ms`, here 15 minutes. The copies of two tables are not committed at the same moment.
 //!
 //! # Exit status
@@ -127,6 +139,7 @@ mod chunks;
 mod held;
 mod job;
 mod publisher;
+mod request;
 mod run;
 #[cfg(test)]
 mod simulation;
@@ -137,13 +150,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use capture_stream::{Entry, Stream, Writer, now_ms};
+use capture_stream::Stream;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use kafka_options::BrokerArgs;
 use process::StopSignal;
 
 use crate::job::Job;
+use crate::request::Request;
 use crate::supervise::Supervisor;
 
 #[derive(Parser)]
@@ -161,11 +175,14 @@ enum Command {
     /// Have tables copied again, with the columns and the key that they have now
     Resnapshot {
         /// Table to copy; may be repeated
-        #[arg(long, value_name = "TABLE", required_unless_present = "stopped")]
+        #[arg(long, value_name = "TABLE", required_unless_present_any = ["stopped", "waiting"])]
         table: Vec<String>,
-        /// Copy all tables that are stopped in the source, except new ones that wait for approval
+        /// Copy all tables that are stopped in the source, except those that wait for approval
         #[arg(long)]
         stopped: bool,
+        /// Approve all new tables and columns that wait for it
+        #[arg(long)]
+        waiting: bool,
         #[command(flatten)]
         step: StepArgs,
     },
@@ -252,65 +269,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Supervisor { job: &job, stream: &connect()?, registry: &args.registry, stop: &stop }.run()?;
             Ok(Answer::Yes)
         }
-        (Command::Resnapshot { table, stopped, .. }, _) => {
+        (Command::Resnapshot { table, stopped, waiting, .. }, _) => {
             let stream = connect()?;
+            let request = Request { named: table, has_stopped: *stopped, has_waiting: *waiting };
             let tables = match &source {
-                Some((source, _)) => requested_source_table(&stream, &source.table, table)?,
-                None => requested_tables(&stream, table, *stopped)?,
+                Some((source, _)) => request.source_table(&stream, &source.table)?,
+                None => request.tables(&stream)?,
             };
-            request_snapshots(&stream, &tables)
+            request::submit(&stream, &tables)
         }
     }
-}
-
-/// Returns the tables that are named, and with `with_stopped` those that are stopped.
-fn requested_tables(stream: &Stream, named: &[String], with_stopped: bool) -> cli::Result<Vec<String>> {
-    let mut known = stream.read_state()?.tables;
-    known.retain(|_, table| !table.phase.is_dropped());
-    if let Some(name) = named.iter().find(|name| !known.contains_key(*name)) {
-        let names: Vec<_> = known.keys().map(String::as_str).collect();
-        let hint = if names.is_empty() {
-            "the capture has not run yet".to_owned()
-        } else {
-            format!("there are: {}", names.join(", "))
-        };
-        return Err(Error::invalid("reading --table", format!("the capture has no table {name}")).hint(hint));
-    }
-
-    let mut tables = named.to_vec();
-    for (name, table) in known {
-        let awaits_approval = table.phase.is_new() && stream.capture.needs_approval(&name);
-        if with_stopped && table.phase.problem().is_some() && !awaits_approval {
-            tables.push(name);
-        }
-    }
-    Ok(tables)
-}
-
-/// Returns a source's table if it is named, or if none is and the source is stopped.
-fn requested_source_table(stream: &Stream, table: &str, named: &[String]) -> cli::Result<Vec<String>> {
-    if let Some(name) = named.iter().find(|name| *name != table) {
-        return Err(Error::invalid("reading --table", format!("the source has no table {name}"))
-            .hint(format!("it reads {table}")));
-    }
-
-    let state = stream.read_state()?;
-    let has_problem = state.tables.values().any(|table| table.phase.problem().is_some());
-    let is_stopped = has_problem || state.lasting_failure(&stream.capture.name).is_some();
-    Ok(if is_stopped || !named.is_empty() { vec![table.to_owned()] } else { Vec::new() })
-}
-
-fn request_snapshots(stream: &Stream, tables: &[String]) -> cli::Result {
-    if tables.is_empty() {
-        cli::info("no table is stopped");
-        return Ok(Answer::Yes);
-    }
-
-    let writer = Writer::plain(stream)?;
-    for name in tables {
-        writer.put(&Entry::Request(name.clone(), now_ms()))?;
-    }
-    writer.commit()?;
-    cli::info("requested; kafka-lag names each table until its copies are replaced");
-    Ok(Answer::Yes)
 }

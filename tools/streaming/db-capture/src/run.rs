@@ -6,6 +6,7 @@ mod commit;
 mod cursor;
 mod import;
 mod one_table;
+mod privacy;
 mod publish;
 mod repair;
 mod schedule;
@@ -72,6 +73,8 @@ struct Table {
     /// The number of snapshots that this run has tried, and the earliest time for the next one.
     attempts: u32,
     not_before: Option<Instant>,
+    /// The earliest time for a snapshot that only brings the actions of foreign keys.
+    cascades_wait_until: Option<Instant>,
 }
 
 pub(crate) struct Run<'a> {

@@ -49,6 +49,7 @@ fn log_options(pipeline: &Pipeline, capture: &Capture, source: Option<&pipeline:
         slot: capture.slot.clone().unwrap_or(name),
         publication: capture.publication.clone(),
         server_id: capture.server_id.unwrap_or(derived_server_id),
+        repairs_cascades: source.is_none(),
         ..LogOptions::default()
     };
     if let Some(source) = source {
@@ -188,6 +189,12 @@ impl Source {
     pub(crate) fn columns(&self, table: &str, columns: &[String]) -> database::Result<SourceColumns> {
         Ok(database::Reader::open(&self.url, self.password.as_deref(), self.read_options(table, columns))?
             .typed_columns())
+    }
+
+    /// Returns why the log cannot follow these columns of a table, if the capture reads the log.
+    pub(crate) fn find_gap(&mut self, table: &str, columns: &[String]) -> database::Result<Option<Warning>> {
+        let options = self.read_options(table, columns);
+        self.log.as_mut().map_or(Ok(None), |log| log.find_gap(&options))
     }
 
     /// Returns the start of a range of a table, with about this many rows; `None` if the table has another order.

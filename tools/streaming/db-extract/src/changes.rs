@@ -64,6 +64,7 @@ enum Identity {
 pub(crate) fn capture(job: &Job, args: &Args, output: &mut Output) -> cli::Result {
     let context = job.context();
     let options = LogOptions {
+        repairs_cascades: false,
         slot: job.slot.clone(),
         publication: Some(job.publication.clone()),
         server_id: job.server_id,

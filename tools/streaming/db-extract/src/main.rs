@@ -45,6 +45,8 @@
 //! - `mysql://USER@HOST:PORT/DATABASE` for `MariaDB` and `MySQL`, all three modes
 //! - `clickhouse://USER@HOST:PORT/DATABASE`, its HTTP interface, and `redshift://…`, without `cdc`. Their tables have no key,
 //!   and a replaced one is not noticed. Both take PostgreSQL's TLS parameters; for plain HTTP add `?sslmode=disable`.
+//!   `ClickHouse` is read with FINAL where its engine replaces rows, and without the limits of the user's profile; a profile
+//!   that forbids this is refused. Redshift limits a result to what its leader can store, from 8 GB on the smallest node.
 //!
 //! You can use the URL that your service hands out, its JDBC form, or libpq's `host=… dbname=…`. Give the
 //! password with `--password`, or keep the whole URL in `env:NAME` or `file:PATH`. A parameter that only tunes

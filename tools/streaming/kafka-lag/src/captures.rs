@@ -55,6 +55,10 @@ impl Captures {
                 }
             }
         }
+
+        if self.step.is_none() {
+            findings.extend(capture_stream::find_left_over_slots(&self.pipeline, connection)?);
+        }
         Ok(findings)
     }
 }

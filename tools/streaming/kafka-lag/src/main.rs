@@ -77,6 +77,7 @@
 //! - `sink-stuck`: a message has waited that long, beyond the sink's commit interval
 //! - `source-stalled`: the source reads a replica of `MySQL` that has not replicated for that long
 //! - `slot-size`: the slot retains more log than `watch.slot_max`
+//! - `slot-left-over`, `table-left-over`: what the document no longer has
 //! - `table-stopped`, `table-rejects`, `copy-incomplete`: a table or one of its copies
 //! - `copy-differs`: the continuous comparison has found wrong rows; it has their keys
 //! - `copy-proven`: the time at which a copy was last found equal; a warning if that is more than a week ago, or never

@@ -1,6 +1,9 @@
 //! Queries `ClickHouse` through its HTTP interface, in the format `TabSeparated`.
 
+mod nested;
+
 use std::io::{BufRead, BufReader, Read};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use connection::tls::{Identity, Trust, read_ca_file};
@@ -9,11 +12,12 @@ use http_client::{BodyReader, Client, Options, Request};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use streaming_records::Relation;
 
-use super::{Column, Row};
+use self::nested::Shape;
+use super::{Column, Conversion, Row};
 use crate::column_types::{self, SinkType};
 use crate::postgres::value::{JsonType, unescape};
 use crate::url::{Server, TlsMode};
-use crate::{Error, Result, WaitPolicy, hosts, json};
+use crate::{Error, Result, WaitPolicy, hosts};
 
 /// The time limit of a query, and the longest silence in it.
 const QUERY_TIMEOUT: Duration = Duration::from_hours(7 * 24);
@@ -21,12 +25,34 @@ const STALL_TIMEOUT: Duration = Duration::from_hours(1);
 const MAX_MESSAGE_BYTES: u64 = 2000;
 /// The first and the last field of each row. A server that fails after its status 200 appends the message to the rows.
 const MARK: &str = "1";
+/// The settings by which a user's profile can cut or change a reply without an error, with their harmless values.
+const REQUIRED_SETTINGS: [(&str, &str); 12] = [
+    ("limit", "0"),
+    ("offset", "0"),
+    ("result_overflow_mode", "throw"),
+    ("read_overflow_mode", "throw"),
+    ("read_overflow_mode_leaf", "throw"),
+    ("sort_overflow_mode", "throw"),
+    ("timeout_overflow_mode", "throw"),
+    ("timeout_overflow_mode_leaf", "throw"),
+    ("transfer_overflow_mode", "throw"),
+    ("skip_unavailable_shards", "0"),
+    ("format_tsv_null_representation", r"\N"),
+    ("output_format_tsv_crlf_end_of_line", "0"),
+];
+/// The engines that keep replaced, deleted or partial rows until a merge, by a part of their names.
+const MERGING_ENGINES: [&str; 6] =
+    ["Replacing", "Collapsing", "Summing", "Aggregating", "Coalescing", "Graphite"];
+/// The engines that show the rows of other tables.
+const PROXY_ENGINES: [&str; 4] = ["Distributed", "Merge", "Buffer", "MaterializedView"];
 
 pub(super) struct Session {
     client: Client,
     url: String,
     authorization: String,
     database: String,
+    /// The clause that undoes harmful settings of the user's profile; empty if there are none.
+    settings: String,
     wait_policy: WaitPolicy,
     /// The rows of the running query, and the number of their fields.
     rows: Option<(BufReader<BodyReader>, usize)>,
@@ -76,6 +102,7 @@ impl Session {
                 password.or(server.password.as_deref()).unwrap_or_default(),
             ),
             database: server.database.clone(),
+            settings: String::new(),
             wait_policy: wait_policy.clone(),
             rows: None,
         };
@@ -85,9 +112,62 @@ impl Session {
         );
         hosts::connect_to_any(server, |host| {
             session.url = format!("{scheme}://{host}/?database={database}");
-            super::Session::query(&mut session, &["1"], "FROM system.one")
+            session.override_profile()
         })?;
         Ok(session)
+    }
+
+    /// Finds the harmful settings of the user's profile, and has each query undo them.
+    fn override_profile(&mut self) -> Result<()> {
+        let conditions = REQUIRED_SETTINGS
+            .map(|(name, value)| format!("name = '{name}' AND value != {}", quote(value, '\'')));
+        // One row, which no limit cuts.
+        let names = "arrayStringConcat(groupArray(name), ' ')";
+        // Inside a query, the limit has the value 0.
+        let rest =
+            format!("FROM system.settings WHERE name = 'limit' AND changed OR {}", conditions.join(" OR "));
+        let rows = super::Session::query(self, &[names], &rest)?;
+
+        let mut harmful = Vec::new();
+        for (name, value) in REQUIRED_SETTINGS {
+            // Only an offset removes that row.
+            if rows.first().is_none_or(|row| row[0].split(' ').any(|found| found == name)) {
+                harmful.push(format!("{name} = {}", quote(value, '\'')));
+            }
+        }
+        if harmful.is_empty() {
+            return Ok(());
+        }
+
+        let harmful = harmful.join(", ");
+        self.settings = format!("SETTINGS {harmful}");
+        match super::Session::query(self, &["1"], "FROM system.one") {
+            Ok(rows) if rows.len() == 1 => Ok(()),
+            Err(error) if error.kind == FaultKind::Unavailable => Err(error),
+            _ => Err(Error::invalid("the user's profile cuts or changes results, and cannot be overridden")
+                .with_hint(format!("give it readonly = 2, or {harmful}"))),
+        }
+    }
+
+    /// Whether a table has rows that a merge would replace or remove.
+    fn needs_final(&mut self, table: &Relation) -> Result<bool> {
+        let rest = format!(
+            "FROM system.tables WHERE database = {} AND name = {}",
+            quote(&table.schema, '\''),
+            quote(&table.local_name, '\'')
+        );
+        let engine = super::Session::query(self, &["engine"], &rest)?.concat().concat();
+        if !PROXY_ENGINES.contains(&&*engine) {
+            return Ok(MERGING_ENGINES.iter().any(|part| engine.contains(part)));
+        }
+
+        // Only the tables behind it know.
+        let probe = format!("FROM {} FINAL LIMIT 1", super::Session::quote_table(self, table));
+        match super::Session::query(self, &["1"], &probe) {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind == FaultKind::Invalid && error.message.contains("FINAL") => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     fn network_error(&self, error: &dyn std::fmt::Display) -> Error {
@@ -139,6 +219,11 @@ impl super::Session for Session {
         quote(name, '`')
     }
 
+    fn table_expression(&mut self, table: &Relation) -> Result<String> {
+        let name = self.quote_table(table);
+        Ok(if self.needs_final(table)? { format!("{name} FINAL") } else { name })
+    }
+
     fn literal(&self, column: &Column, text: &str) -> String {
         let (base_type, quoted) = (base_type(&column.sql_type), quote(text.trim_end_matches("+00"), '\''));
         match base_type.split('(').next().unwrap_or_default() {
@@ -152,7 +237,11 @@ impl super::Session for Session {
     }
 
     fn start(&mut self, expressions: &[&str], rest: &str) -> Result<()> {
-        let sql = format!("SELECT {MARK}, {}, {MARK} {rest} FORMAT TabSeparated", expressions.join(", "));
+        let sql = format!(
+            "SELECT {MARK}, {}, {MARK} {rest} {} FORMAT TabSeparated",
+            expressions.join(", "),
+            self.settings
+        );
         let request = Request::new("POST", &self.url).header("Authorization", &self.authorization).body(sql);
         let response =
             match self.client.send(&request.stall_timeout(STALL_TIMEOUT), Instant::now() + QUERY_TIMEOUT) {
@@ -231,9 +320,23 @@ fn argument_of<'a>(wrapper: &str, sql_type: &'a str) -> Option<&'a str> {
 
 /// Returns a type without the wrappers that do not change its values.
 fn base_type(sql_type: &str) -> &str {
-    argument_of("LowCardinality", sql_type)
-        .or_else(|| argument_of("Nullable", sql_type))
-        .map_or(sql_type, base_type)
+    let mut base = sql_type;
+    while let Some(inner) = wrapped_type(base) {
+        base = inner;
+    }
+    base
+}
+
+fn wrapped_type(sql_type: &str) -> Option<&str> {
+    if let Some(arguments) = argument_of("SimpleAggregateFunction", sql_type) {
+        return nested::split_arguments(arguments).pop();
+    }
+    argument_of("LowCardinality", sql_type).or_else(|| argument_of("Nullable", sql_type))
+}
+
+fn is_nullable(sql_type: &str) -> bool {
+    let mut layers = std::iter::successors(Some(sql_type), |layer| wrapped_type(layer));
+    layers.any(|layer| ["Nullable(", "Variant(", "Dynamic"].iter().any(|start| layer.starts_with(start)))
 }
 
 fn describe_column(name: &str, sql_type: &str) -> Column {
@@ -251,21 +354,25 @@ fn describe_column(name: &str, sql_type: &str) -> Column {
         "Bool" => (JsonType::Bool, "bool".to_owned()),
         "Date" | "Date32" => (JsonType::Text, "date".to_owned()),
         "DateTime" | "DateTime64" => (JsonType::Time, "timestamp".to_owned()),
-        "Array" | "Tuple" | "Map" | "JSON" => (JsonType::Json, "json".to_owned()),
+        "Array" | "Tuple" | "Map" | "Nested" | "JSON" => (JsonType::Json, "json".to_owned()),
         _ => (JsonType::Text, "string".to_owned()),
     };
-    let (expression, convert): (_, Option<super::Conversion>) = match family {
+    let (expression, convert): (_, Option<Conversion>) = match family {
         "DateTime" | "DateTime64" => (format!("concat(toString({quoted}, 'UTC'), '+00')"), None),
         "Bool" => (format!("substring(toString({quoted}), 1, 1)"), None),
-        "Float32" | "Float64" => (quoted, Some(rename_special_float)),
+        "Float32" | "Float64" => (quoted, Some(Arc::new(rename_special_float))),
         // Unlike a string, the text of these is not escaped again.
-        "Array" | "Tuple" | "Map" => (format!("toString({quoted})"), Some(array_to_json)),
+        "Array" | "Tuple" | "Map" | "Nested" => {
+            let shape = Shape::parse(base);
+            (shape.select(&quoted), Some(Arc::new(move |text: &[u8]| shape.to_json(text))))
+        }
+        "Variant" | "Dynamic" => (format!("if(isNull({quoted}), NULL, toString({quoted}))"), None),
         _ => (quoted, None),
     };
     Column {
         name: name.to_owned(),
         sql_type: sql_type.to_owned(),
-        is_nullable: sql_type.trim_start_matches("LowCardinality(").starts_with("Nullable("),
+        is_nullable: is_nullable(sql_type),
         expression,
         json_type,
         sink_type: if family == "UUID" { SinkType::uuid() } else { sink_type.into() },
@@ -283,59 +390,7 @@ fn rename_special_float(text: &[u8]) -> Vec<u8> {
     .to_vec()
 }
 
-/// Converts the text of an array, tuple or map to JSON. A tuple becomes an array.
-pub fn array_to_json(mut text: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(text.len());
-    while let Some((first, rest)) = text.split_first() {
-        let length = match first {
-            b'\'' => {
-                let mut is_escaped = false;
-                let is_end = |byte: &u8| {
-                    let was_escaped = is_escaped;
-                    is_escaped = *byte == b'\\' && !was_escaped;
-                    *byte == b'\'' && !was_escaped
-                };
-                let end = rest.iter().position(is_end).unwrap_or(rest.len());
-                json::write_text_or_bytes(&unescape_text(&rest[..end]), &mut out);
-                end + 2
-            }
-            b'[' | b']' | b'(' | b')' | b'{' | b'}' | b',' | b':' => {
-                out.push(match first {
-                    b'(' => b'[',
-                    b')' => b']',
-                    other => *other,
-                });
-                1
-            }
-            _ => {
-                let end = text.iter().position(|byte| b"])},:".contains(byte)).unwrap_or(text.len());
-                let word = rename_special_float(&text[..end]);
-                let is_key = text.get(end) == Some(&b':');
-                match &word[..] {
-                    b"NULL" => out.extend_from_slice(b"null"),
-                    b"NaN" | b"Infinity" | b"-Infinity" => json::write_string(&word, &mut out),
-                    _ if is_key => json::write_string(&word, &mut out),
-                    _ => out.extend_from_slice(&word),
-                }
-                end
-            }
-        };
-        text = text.get(length..).unwrap_or_default();
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nested_values_become_json() {
-        for (text, expected) in [
-            (r"[(1,'a\'\\'),(NULL,'\0]')]", r#"[[1,"a'\\"],[null,"\u0000]"]]"#),
-            ("{1:[nan,-1.5],2:[]}", r#"{"1":["NaN",-1.5],"2":[]}"#),
-        ] {
-            assert_eq!(String::from_utf8(array_to_json(text.as_bytes())).unwrap(), expected);
-        }
-    }
+/// Converts the text of an array, tuple or map of a type to JSON. For the fuzz target.
+pub fn nested_to_json(sql_type: &str, text: &[u8]) -> Vec<u8> {
+    Shape::parse(sql_type).to_json(text)
 }

@@ -1,6 +1,7 @@
 //! Reads the changes of many tables through one binlog connection.
 
 mod adoption;
+mod cascades;
 mod names;
 mod router;
 mod savepoints;
@@ -11,6 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use streaming_records::{Bookmark, Checkpoint, LogPosition, Relation};
 
+use self::cascades::Parents;
 use self::router::Router;
 use super::connection::Connection;
 use super::definition::Definition;
@@ -48,6 +50,7 @@ struct Plan {
     catalog: Vec<Column>,
     /// Whether a row of a query can be found in the log by its key.
     has_key: bool,
+    parents: Parents,
     warnings: Vec<Warning>,
 }
 
@@ -104,10 +107,27 @@ impl Binlog {
         let needs_exact_key = self.options.reported_table.is_some();
         let has_key = !(key.is_empty() || needs_exact_key && layout.columns().any(is_float_key));
 
-        let mut gaps = gaps::find_gaps(connection, schema, name)?;
+        let mut gaps = gaps::find_gaps_besides_cascades(connection, schema, name)?;
         gaps.extend(gaps::label_gap(connection, &layout.columns().collect::<Vec<_>>())?);
         gaps.extend(gaps::encoding_gap(connection, &catalog)?);
-        Ok(check_gaps(gaps, self.options.accept_gaps).map(|warnings| Plan { catalog, has_key, warnings }))
+
+        let mut parents = None;
+        if let Some(gap) = gaps::cascade_gap(connection, schema, name)? {
+            if self.options.repairs_cascades {
+                parents = cascades::find_parents(&mut self.log, schema, name)?;
+            }
+            if parents.is_none() {
+                gaps.push(gap);
+            }
+        }
+
+        let parents = parents.unwrap_or_default();
+        Ok(check_gaps(gaps, self.options.accept_gaps).map(|warnings| Plan {
+            catalog,
+            has_key,
+            parents,
+            warnings,
+        }))
     }
 
     /// Starts a snapshot's transaction, and returns what it includes. That must be all that was read: a transaction is
@@ -255,8 +275,12 @@ impl ChangeLog for Binlog {
         if included.saw.is_some() {
             snapshot.allow_corrections();
         }
-        let bookmark =
-            Bookmark { columns: snapshot.columns.clone(), snapshot: included, ..Bookmark::default() };
+        let bookmark = Bookmark {
+            columns: snapshot.columns.clone(),
+            snapshot: included,
+            parents: plan.parents,
+            ..Bookmark::default()
+        };
         Ok(Ok((snapshot, bookmark)))
     }
 
@@ -267,6 +291,10 @@ impl ChangeLog for Binlog {
             Some(name) => Err(Error::no_such_column(&options.table, name, names())),
             None => Ok(()),
         }
+    }
+
+    fn find_gap(&mut self, options: &ReadOptions) -> Result<Option<Warning>> {
+        Ok(self.plan(options)?.err().map(Warning::from))
     }
 
     fn check_reports(&mut self, tables: &mut Tables) -> Result<()> {

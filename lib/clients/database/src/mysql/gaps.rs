@@ -61,9 +61,18 @@ pub(super) fn check_settings(connection: &mut Connection) -> Result<()> {
 }
 
 pub(crate) fn find_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Gap>> {
+    let mut gaps = find_gaps_besides_cascades(connection, schema, table)?;
+    gaps.extend(cascade_gap(connection, schema, table)?);
+    Ok(gaps)
+}
+
+pub(super) fn find_gaps_besides_cascades(
+    connection: &mut Connection,
+    schema: &str,
+    table: &str,
+) -> Result<Vec<Gap>> {
     let mut gaps = filter_gaps(connection, schema, table)?;
     gaps.extend(replica_gap(connection)?);
-    gaps.extend(cascade_gap(connection, schema, table)?);
     gaps.extend(merge_gap(connection, schema, table)?);
     Ok(gaps)
 }
@@ -164,7 +173,7 @@ pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
 }
 
 /// Finds the gap caused by cascading foreign keys, which the storage engine applies without logging.
-fn cascade_gap(connection: &mut Connection, schema: &str, table: &str) -> Result<Option<Gap>> {
+pub(super) fn cascade_gap(connection: &mut Connection, schema: &str, table: &str) -> Result<Option<Gap>> {
     // Since 9.6, MySQL applies cascades above the storage engine and logs them.
     let native_key_settings =
         connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'")?;
@@ -175,7 +184,7 @@ fn cascade_gap(connection: &mut Connection, schema: &str, table: &str) -> Result
     let cascading_keys = cascading_foreign_keys(&ddl);
     Ok((!cascading_keys.is_empty()).then(|| {
         Gap::partial(
-            format!("some changes of {table} are not in the log: {}", cascading_keys.join("; ")),
+            format!("some changes of {table} are not in the log: {}", cascading_keys.join("; ").replace('`', "")),
             "delete them by statements or triggers instead of the foreign key, or use --mode snapshot; --accept-gaps continues without these changes",
         )
     }))
@@ -222,7 +231,7 @@ pub(super) fn find_standstill(connection: &mut Connection) -> Result<Option<Stri
 }
 
 /// Extracts the foreign keys that modify rows from the output of `SHOW CREATE TABLE`.
-fn cascading_foreign_keys(ddl: &str) -> Vec<String> {
+pub(super) fn cascading_foreign_keys(ddl: &str) -> Vec<&str> {
     let modifies_rows = |line: &&str| {
         let actions = line.rsplit_once(')').map_or("", |(_, actions)| actions);
         ["CASCADE", "SET NULL", "SET DEFAULT"].iter().any(|action| actions.contains(action))
@@ -230,7 +239,7 @@ fn cascading_foreign_keys(ddl: &str) -> Vec<String> {
     let foreign_keys = ddl.lines().map(|line| line.trim().trim_end_matches(','));
     let foreign_keys =
         foreign_keys.filter(|line| line.starts_with("CONSTRAINT ") && line.contains(" FOREIGN KEY "));
-    foreign_keys.filter(modifies_rows).map(|line| line.replace('`', "")).collect()
+    foreign_keys.filter(modifies_rows).collect()
 }
 
 pub(crate) fn show_create_table(connection: &mut Connection, schema: &str, table: &str) -> Result<String> {
@@ -265,6 +274,9 @@ mod tests {
 ) ENGINE=InnoDB";
         let keys = cascading_foreign_keys(ddl);
         assert_eq!(keys.len(), 2, "{keys:?}");
-        assert_eq!(keys[0], "CONSTRAINT a FOREIGN KEY (order) REFERENCES orders (id) ON DELETE CASCADE");
+        assert_eq!(
+            keys[0],
+            "CONSTRAINT `a` FOREIGN KEY (`order`) REFERENCES `orders` (`id`) ON DELETE CASCADE"
+        );
     }
 }

@@ -197,6 +197,17 @@ impl ChangeLog for SlotLog {
         self.check_one_table(options)
     }
 
+    fn find_gap(&mut self, options: &ReadOptions) -> Result<Option<Warning>> {
+        let catalog = &self.log.catalog;
+        let table = table::find_table(catalog, &options.table)?;
+        let Err(gap) = catalog.in_transaction(|| self.plan(catalog, &table, options))? else {
+            return Ok(None);
+        };
+
+        let is_added_later = gap.code == Some("no_publication") && self.would_publish(&table)?;
+        Ok(if is_added_later { None } else { Some(gap.into()) })
+    }
+
     fn check_whole_copy(&mut self, options: &ReadOptions) -> Result<()> {
         let table = table::find_table(&self.log.catalog, &options.table)?;
         super::publication::check_not_restricted(

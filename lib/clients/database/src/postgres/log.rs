@@ -235,6 +235,13 @@ impl SlotReader {
 
     fn choose_transport(&mut self) -> Result<Transport> {
         self.usable_slot()?;
+        if replication::would_be_synchronous(&self.catalog)? {
+            return self.start_polling(Warning::new(
+                "the slot is polled, since synchronous_standby_names would let commits wait for its stream",
+                "list the standbys there by their names; beside a long transaction, polling loads the server",
+            ));
+        }
+
         match Replication::start(&self.catalog, &self.names, self.lsn, self.encoding) {
             Ok(stream) => {
                 // A proxy may have led the new connection to a new primary.
@@ -243,14 +250,16 @@ impl SlotReader {
                 Ok(Transport::Stream(stream))
             }
             Err(error) if error.is_cancellation() => Err(error),
-            Err(error) => {
-                self.warning = Some(Warning::new(
-                    format!("the slot is polled, since a replication connection fails: {}", error.message),
-                    "connect without a pooler, or raise max_wal_senders; beside a long transaction, polling loads the server",
-                ));
-                Ok(Transport::Polling(Box::new(self.catalog.open_another()?), None))
-            }
+            Err(error) => self.start_polling(Warning::new(
+                format!("the slot is polled, since a replication connection fails: {}", error.message),
+                "connect without a pooler, or raise max_wal_senders; beside a long transaction, polling loads the server",
+            )),
         }
+    }
+
+    fn start_polling(&mut self, reason: Warning) -> Result<Transport> {
+        self.warning = Some(reason);
+        Ok(Transport::Polling(Box::new(self.catalog.open_another()?), None))
     }
 
     pub(super) fn next(&mut self, goal: Goal) -> Result<Event> {
@@ -370,6 +379,13 @@ impl SlotReader {
             return Ok(());
         }
         self.durable_lsn = lsn;
+
+        if matches!(self.transport, Transport::Stream(_)) && replication::would_be_synchronous(&self.catalog)?
+        {
+            self.transport = Transport::Undecided;
+            Slot::take_over(&self.catalog, &self.names.slot)?;
+            self.transport = self.choose_transport()?;
+        }
         match &self.transport {
             Transport::Stream(stream) => stream.confirm(lsn),
             _ if self.is_in_query() => {}

@@ -18,6 +18,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
+use tokio_postgres::SimpleQueryMessage;
 
 use super::connection::{Connection, local_settings, quote_identifier};
 use super::pgoutput::format_lsn;
@@ -30,6 +31,8 @@ use crate::{Error, Result, hosts};
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause before each connection that waits for the server's shutdown.
+const WATCH_PAUSE: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 256 << 10;
 const MAX_QUEUED_CHUNKS: usize = 16;
 /// The tag and the length.
@@ -50,6 +53,8 @@ pub(super) enum Event {
 #[derive(Default)]
 struct Feedback {
     confirmed_lsn: AtomicU64,
+    /// That LSN until the server has been told to discard the log before it, and then 0.
+    unsent_lsn: AtomicU64,
     is_due: Notify,
 }
 
@@ -92,6 +97,8 @@ fn take_message(buffer: &mut BytesMut) -> Result<Option<(u8, Bytes)>> {
     Err(match &*field(b'C') {
         "28000" | "42501" => Error::invalid(message).with_code("auth"),
         "28P01" => Error { is_wrong_password: true, ..Error::invalid(message).with_code("auth") },
+        // The server starts or shuts down.
+        "57P03" => Error::unavailable(message).with_code("network"),
         // Object not in prerequisite state, undefined object, or a removed WAL segment.
         "55000" | "42704" | "58P01" => Error::invalid(message).with_code("wal_lost"),
         code if matches!(code.get(..2), Some("08" | "40" | "53" | "55" | "57" | "58")) => {
@@ -187,16 +194,16 @@ impl Session {
         Ok((body.try_get_u32().map_err(|_| unexpected_message())?, body))
     }
 
-    async fn log_in(&mut self, server: &Server, encoding: &str) -> Result<()> {
-        let parameters = [
+    async fn log_in(&mut self, server: &Server, settings: &[(&str, &str)]) -> Result<()> {
+        let mut parameters = vec![
             ("user", &*server.user),
             ("database", &server.database),
-            ("replication", "database"),
-            ("client_encoding", encoding),
-            ("application_name", server.application_name.as_deref().unwrap_or("bareplane")),
+            ("application_name", application_name(server)),
         ];
-        let options = server.options.as_deref().map(|options| ("options", options));
-        self.send(|out| frontend::startup_message(parameters.into_iter().chain(options), out)).await?;
+        parameters.extend(settings);
+        parameters.extend(server.options.as_deref().map(|options| ("options", options)));
+        self.send(|out| frontend::startup_message(parameters, out)).await?;
+
         let password =
             server.password.as_deref().or(server.hosts[0].password.as_deref()).unwrap_or_default().as_bytes();
         let (kind, data) = self.receive_request().await?;
@@ -244,8 +251,13 @@ impl Session {
         self.receive(tag).await.map(drop)
     }
 
-    /// Passes on what the server sends, and reports to it, until the receiver is closed.
-    async fn relay(self, chunks: mpsc::Sender<io::Result<BytesMut>>, feedback: &Feedback) {
+    /// Passes on what the server sends, and reports to it, until the receiver is closed or `shutdown` ends.
+    async fn relay(
+        self,
+        chunks: &mpsc::Sender<io::Result<BytesMut>>,
+        feedback: &Feedback,
+        shutdown: impl Future<Output = ()>,
+    ) -> io::Result<()> {
         let (mut input, mut output) = tokio::io::split(self.socket);
         let receive = async {
             let mut chunk = BytesMut::new();
@@ -266,10 +278,11 @@ impl Session {
             }
         };
         let closed = chunks.closed().map(Ok);
-        let result = select_all([receive.boxed_local(), report.boxed_local(), closed.boxed_local()]).await.0;
-        if let Err(error) = result {
-            return drop(chunks.send(Err(error)).await);
-        }
+        let shutdown = shutdown.map(|()| Err(io::Error::other("the server is shutting down")));
+        let tasks =
+            [receive.boxed_local(), report.boxed_local(), closed.boxed_local(), shutdown.boxed_local()];
+        select_all(tasks).await.0?;
+
         // The server frees the slot before it closes the connection, so the next run finds it free.
         let close = async {
             let mut final_messages = BytesMut::from(&feedback.status(false)[..]);
@@ -279,15 +292,77 @@ impl Session {
             tokio::io::copy(&mut input, &mut tokio::io::sink()).await
         };
         timeout(CLOSE_TIMEOUT, close).await.ok();
+        Ok(())
     }
 }
 
-impl Feedback {
-    /// Returns a standby status update: the written, flushed and applied LSN, and no time.
-    fn status(&self, wants_reply: bool) -> Vec<u8> {
-        let lsn = self.confirmed_lsn.load(Ordering::Relaxed).to_be_bytes();
-        [&b"d\0\0\0\x26r"[..], &lsn, &lsn, &lsn, &[0; 8], &[wants_reply.into()]].concat()
+fn application_name(server: &Server) -> &str {
+    server.application_name.as_deref().unwrap_or("bareplane")
+}
+
+/// Returns once the server shuts down.
+///
+/// It then waits until all of its log is confirmed, however long the caller takes, and the stream does not show that.
+/// But first it ends the ordinary connections, and refuses new ones.
+async fn await_shutdown(server: &Server, files: Option<&TlsFiles>) {
+    loop {
+        tokio::time::sleep(WATCH_PAUSE).await;
+        let login = async {
+            let mut session = Session::connect(server, files).await?;
+            session.log_in(server, &[]).await?;
+            Result::Ok(session)
+        };
+        match login.await {
+            // No query is sent, so no row arrives.
+            Ok(mut session) => drop(session.receive(b'D').await),
+            Err(error) if error.code == Some("network") => return,
+            Err(_) => {}
+        }
     }
+}
+
+/// Whether the server would let its commits wait for a stream of ours that confirms anything.
+pub(super) fn would_be_synchronous(catalog: &Connection) -> Result<bool> {
+    let messages = catalog.query_text("SELECT pg_catalog.current_setting('synchronous_standby_names')")?;
+    let name = application_name(catalog.server());
+    Ok(messages.iter().any(|message| match message {
+        SimpleQueryMessage::Row(row) => names_standby(row.get(0).unwrap_or_default(), name),
+        _ => false,
+    }))
+}
+
+/// Whether a value of `synchronous_standby_names` includes a name.
+fn names_standby(setting: &str, name: &str) -> bool {
+    let mut entries = setting.split([',', '(', ')']).map(|entry| entry.trim().trim_matches('"'));
+    entries.any(|entry| entry == "*" || entry.eq_ignore_ascii_case(name))
+}
+
+impl Feedback {
+    /// Returns the next status updates.
+    ///
+    /// A receiver whose last update has no flushed LSN never counts as a synchronous standby, even if the setting
+    /// changes while the caller is busy. So an update that confirms is followed by one without it.
+    fn status(&self, wants_reply: bool) -> Vec<u8> {
+        let flushed_lsn = self.unsent_lsn.swap(0, Ordering::SeqCst);
+        let written_lsn = self.confirmed_lsn.load(Ordering::SeqCst);
+
+        let mut updates = Vec::new();
+        if flushed_lsn != 0 {
+            updates.extend(status_update(written_lsn, flushed_lsn, false));
+        }
+        updates.extend(status_update(written_lsn, 0, wants_reply));
+        updates
+    }
+}
+
+/// Returns a standby status update, with no applied LSN and no time.
+fn status_update(written_lsn: u64, flushed_lsn: u64, wants_reply: bool) -> Vec<u8> {
+    let mut message = b"d\0\0\0\x26r".to_vec();
+    for field in [written_lsn, flushed_lsn, 0, 0] {
+        message.extend(field.to_be_bytes());
+    }
+    message.push(wants_reply.into());
+    message
 }
 
 impl Replication {
@@ -306,10 +381,14 @@ impl Replication {
             quote_identifier(&names.publication).replace('\'', "''")
         );
         let runtime = Builder::new_current_thread().enable_all().build().map_err(network_error)?;
+        let mut tls_files = None;
         let mut session = hosts::negotiate_tls(&server, &server.hosts[0], |files| {
+            tls_files = files.cloned();
             let open = async {
                 let mut session = Session::connect(&server, files).await?;
-                session.log_in(&server, encoding).await?;
+                session
+                    .log_in(&server, &[("replication", "database"), ("client_encoding", encoding)])
+                    .await?;
                 session.run(&local_settings(&server).replace("SET LOCAL ", "SET "), b'Z').await?;
                 session.run(&command, b'W').await.map(|()| session)
             };
@@ -318,11 +397,19 @@ impl Replication {
                 .wait_at_most(&runtime, Some(LOGIN_TIMEOUT), open)?
                 .ok_or_else(hosts::timeout_error)?
         })?;
-        let ((sender, chunks), feedback) = (mpsc::channel(MAX_QUEUED_CHUNKS), Arc::<Feedback>::default());
-        let (buffer, shared) = (session.buffer.split(), Arc::clone(&feedback));
-        let thread = std::thread::Builder::new()
-            .spawn(move || runtime.block_on(session.relay(sender, &shared)))
-            .map_err(network_error)?;
+
+        let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
+        let feedback = Arc::<Feedback>::default();
+        let shared_feedback = Arc::clone(&feedback);
+        let buffer = session.buffer.split();
+        let relay = move || {
+            let shutdown = await_shutdown(&server, tls_files.as_ref());
+            // The socket is closed before the error waits for room.
+            if let Err(error) = runtime.block_on(session.relay(&sender, &shared_feedback, shutdown)) {
+                drop(sender.blocking_send(Err(error)));
+            }
+        };
+        let thread = std::thread::Builder::new().spawn(relay).map_err(network_error)?;
         Ok(Self { chunks, buffer, feedback, thread: Some(thread) })
     }
 
@@ -347,9 +434,11 @@ impl Replication {
         }
     }
 
-    /// Lets the server discard the log up to this LSN, with the next status update.
+    /// Lets the server discard the log up to this LSN, with the next status update. The caller has just checked
+    /// [`would_be_synchronous`].
     pub(super) fn confirm(&self, lsn: u64) {
-        self.feedback.confirmed_lsn.store(lsn, Ordering::Relaxed);
+        self.feedback.confirmed_lsn.store(lsn, Ordering::SeqCst);
+        self.feedback.unsent_lsn.store(lsn, Ordering::SeqCst);
     }
 
     /// Sends a status update at once. The server answers with a keepalive.
@@ -379,6 +468,16 @@ mod tests {
         assert_eq!(take_message(&mut buffer).unwrap(), Some((b'd', Bytes::from("ab"))));
         let error = take_message(&mut buffer).unwrap_err();
         assert_eq!((&*error.message, error.code), ("gone", Some("wal_lost")));
+    }
+
+    #[test]
+    fn only_a_star_or_our_own_name_makes_us_a_standby() {
+        for setting in ["*", "ANY 1 (db2, *)", r#"2 ("db 2","Bareplane")"#, "db2 , bareplane"] {
+            assert!(names_standby(setting, "bareplane"), "{setting}");
+        }
+        for setting in ["", "FIRST 1 (db2, bareplane_db3)"] {
+            assert!(!names_standby(setting, "bareplane"), "{setting}");
+        }
     }
 
     proptest! {

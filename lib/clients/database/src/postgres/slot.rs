@@ -171,9 +171,11 @@ pub(super) fn check_server(connection: &Connection) -> Result<()> {
 }
 
 fn wal_lost(slot: &str, reason: &str) -> Error {
-    Error::invalid(format!("{reason} ({slot}): changes since are lost"))
-        .with_code("wal_lost")
-        .with_hint(format!("{RESTART_HINT}; a larger max_slot_wal_keep_size keeps more"))
+    Error::invalid(format!("{reason} ({slot}): changes since are lost")).with_code("wal_lost").with_hint(
+        format!(
+            "{RESTART_HINT}; max_slot_wal_keep_size and idle_replication_slot_timeout limit what a slot keeps"
+        ),
+    )
 }
 
 /// Adds the slot's name and the remedy to an error of the stream that means lost WAL.

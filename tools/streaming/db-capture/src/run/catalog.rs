@@ -11,7 +11,7 @@ use streaming_records::{Bookmark, Relation};
 use super::{Failure, Run, Table};
 
 /// The positions of all tables are one message.
-const MAX_TABLES: usize = 2000;
+pub(super) const MAX_TABLES: usize = 2000;
 /// How long a dropped table is named by the health check, and keeps its topic.
 const DROPPED_TABLE_RETENTION_MS: u64 = 7 * 86_400_000;
 const CHANGED_DOCUMENT: &str = "the document has changed";
@@ -148,7 +148,16 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Returns the number of tables that have a position.
+    pub(super) fn published_count(&self) -> usize {
+        self.tables
+            .values()
+            .filter(|table| !table.state.topic.is_empty() && !table.state.is_left_over)
+            .count()
+    }
+
     pub(super) fn check_catalog(&mut self) -> Result<(), Failure> {
+        self.check_hash_keys()?;
         if self.one_table.is_some() && self.source.log.is_none() {
             return Ok(());
         }
@@ -161,7 +170,7 @@ impl Run<'_> {
 
         self.select(relations);
         let existing: BTreeSet<_> = self.selection.selected().cloned().collect();
-        if existing.len() > MAX_TABLES {
+        if self.tables.is_empty() && existing.len() > MAX_TABLES {
             let reason = format!("{} tables are selected, more than {MAX_TABLES}", existing.len());
             return Err(Error::invalid(&self.source.context, reason)
                 .hint("divide them among several captures")
@@ -171,14 +180,16 @@ impl Run<'_> {
         self.apply_decisions()?;
 
         for name in self.tables.keys().cloned().collect::<Vec<_>>() {
-            let phase = &mut self.table(&name).state.phase;
+            let state = &mut self.table(&name).state;
             if !existing.contains(&name) {
                 self.retire(&name)?;
-            } else if phase.is_dropped() {
-                *phase = Phase::NeedsSnapshot { reason: "it was created again".to_owned() };
+            } else if state.phase.is_dropped() {
+                let reason = if state.is_left_over { CHANGED_DOCUMENT } else { "it was created again" };
+                state.phase = Phase::NeedsSnapshot { reason: reason.to_owned() };
+                state.is_left_over = false;
             }
         }
-        if self.tables.is_empty() {
+        if self.tables.values().all(|table| table.state.is_left_over) {
             return Err(Error::invalid(&self.source.context, "`tables` selects no table")
                 .hint("db-extract --describe tables lists them")
                 .into());
@@ -229,18 +240,33 @@ impl Run<'_> {
         let is_remembered = self.job.capture.may_include(name)
             && !topic.is_empty()
             && now_ms().saturating_sub(at_ms) < DROPPED_TABLE_RETENTION_MS;
-        match self.selection.tables.get(name).cloned() {
-            Some(Decision::Missing(problem)) => self.stop_table(name, problem)?,
-            None if is_remembered => self.table(name).state.phase = Phase::Dropped { at_ms, problem: None },
-            _ => {
-                if let Some(Err(error)) = self.source.log.as_mut().map(|log| log.release(name)) {
-                    cli::warn(format!("{name} stays in the publication: {error}"));
-                }
-                self.tables.remove(name);
-                self.state.positions.remove(&topic);
-                self.broker.put(&Entry::Table(name.to_owned(), None))?;
+        let decision = self.selection.tables.get(name).cloned();
+        match decision {
+            Some(Decision::Missing(problem)) => return self.stop_table(name, problem),
+            None if is_remembered => {
+                self.table(name).state.phase = Phase::Dropped { at_ms, problem: None };
+                return Ok(());
             }
+            _ => {}
         }
-        Ok(())
+
+        if !self.tables[name].state.is_left_over
+            && let Some(Err(error)) = self.source.log.as_mut().map(|log| log.release(name))
+        {
+            cli::warn(format!("{name} stays in the publication: {error}"));
+        }
+        self.state.positions.remove(&topic);
+
+        let is_deselected = decision.is_some() || !self.job.capture.may_include(name);
+        if is_deselected && self.broker.topic_names()?.contains(&topic) {
+            let table = self.table(name);
+            table.publisher = None;
+            table.state.is_left_over = true;
+            table.state.phase = Phase::Dropped { at_ms, problem: None };
+            return Ok(());
+        }
+
+        self.tables.remove(name);
+        self.broker.put(&Entry::Table(name.to_owned(), None))
     }
 }

@@ -128,6 +128,8 @@ impl Run<'_> {
         })?;
         let columns = reader.columns();
         ColumnTrace::check(self.rules(name), &reader.typed_columns(), &self.tables[name].state.columns)?;
+        self.approve_columns(name, &reader.typed_columns())?;
+        check_cursor_is_public(source, &reader.typed_columns())?;
         self.check_readers(source, &reader.typed_columns())?;
         *self.checkpoint()? = reader.checkpoint();
         self.check_topic_key(&columns, is_requested)?;
@@ -337,6 +339,19 @@ enum Comparison {
     /// They have changed, and a snapshot puts every reader right.
     Repairable,
     Failed(Problem),
+}
+
+/// Fails if the rules hide a text in the cursor, whose last value the state has. A time or a number names nobody.
+fn check_cursor_is_public(source: &Source, columns: &SourceColumns) -> cli::Result<()> {
+    let public = ColumnTrace::new(&source.clean, columns).public_columns();
+    for column in &source.cursor {
+        if columns.type_of(column) == Some("string") && !public.contains(&column.as_str()) {
+            let reason = format!("the rules hide {column}, but the state topic would have its last value");
+            return Err(Error::invalid(format!("reading {} by its cursor", source.table), reason)
+                .hint("use another cursor, or mode: cdc or snapshot"));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the reason why a read has left out rows, if it has.

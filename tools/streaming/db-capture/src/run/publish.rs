@@ -116,6 +116,7 @@ impl Run<'_> {
             return Err(Error::invalid(format!("following {name}"), change).hint(self.schema_hint(name)));
         }
         ColumnTrace::check(rules, columns, earlier)?;
+        self.approve_columns(name, columns)?;
 
         let cleaned_columns = self.job.cleaned_columns(rules, columns)?;
         if let Some(publisher) = &mut self.table(name).publisher {
@@ -159,9 +160,10 @@ impl Run<'_> {
         Ok(cleaned)
     }
 
-    /// Makes `dedupe` start again, since all rows are read again.
+    /// Makes `dedupe` start again and `hash` read its keys, since all rows are read again.
     pub(super) fn forget_keys(&mut self, name: &str) {
         self.table(name).cleaner = None;
+        self.record_hash_keys(name);
         if let Some(seen_keys) = self.one_table.as_mut().and_then(|one_table| one_table.seen_keys.as_mut()) {
             seen_keys.clear();
         }

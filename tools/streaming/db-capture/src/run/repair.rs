@@ -114,6 +114,9 @@ impl Run<'_> {
         let Some(mut rows) = rows.filter(|rows| rows.columns.extends(&source_columns)) else {
             return Ok(None);
         };
+        if !self.unapproved_columns(name, &rows.columns).is_empty() {
+            return Ok(None);
+        }
         let digester = Digester::new(&columns);
         let mut cleaner = self.job.cleaner(rules, &rows.columns)?;
         let (mut has_more, mut bytes, mut committed_at) = (true, 0, Instant::now());
@@ -154,7 +157,7 @@ impl Run<'_> {
     ) -> Result<Option<i64>, Failure> {
         self.read_log_to_end()?;
         self.commit(true, false)?;
-        if !self.followed.contains_key(name) {
+        if self.followed.get(name).is_none_or(|table| table.bookmark.lacks_cascades) {
             return Ok(None);
         }
         let topic = &self.tables[name].state.topic;

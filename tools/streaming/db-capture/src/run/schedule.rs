@@ -10,6 +10,8 @@ use super::{Failure, Run, Table};
 
 /// The least time between the starts of two snapshots of a table.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// The pause before a snapshot for cascades, as a multiple of the time that the last one has taken.
+const CASCADE_PAUSE_FACTOR: u32 = 19;
 /// The number of snapshots of a table after which a bounded run leaves it to the next one.
 const MAX_BOUNDED_ATTEMPTS: u32 = 2;
 /// The time by which a slice is extended to finish a chunk. Only between two chunks can a snapshot be resumed.
@@ -75,6 +77,11 @@ impl Run<'_> {
             return Some("a sink has missed messages");
         }
 
+        let lacks_cascades = self.followed.get(name).is_some_and(|followed| followed.bookmark.lacks_cascades);
+        if lacks_cascades && table.cascades_wait_until.is_none_or(|time| time <= Instant::now()) {
+            return Some("the action of a foreign key may have changed it");
+        }
+
         let is_old = if self.job.is_bounded {
             table.attempts == 0
         } else {
@@ -110,6 +117,16 @@ impl Run<'_> {
         self.table(name).attempts += 1;
         self.postpone(name, if self.copying.is_some() { Duration::ZERO } else { started_at.elapsed() });
         Ok(())
+    }
+
+    /// Keeps the snapshots that cascades cause to a small share of the time. The last one has the ID `id`.
+    pub(super) fn postpone_cascades(&mut self, name: &str, id: u64) {
+        if self.job.is_bounded {
+            return;
+        }
+        let pause = Duration::from_millis(now_ms().saturating_sub(id)) * CASCADE_PAUSE_FACTOR;
+        let pause = pause.min(self.job.capture.snapshot_interval().into());
+        self.table(name).cascades_wait_until = Some(Instant::now() + pause);
     }
 
     /// Delays the next attempt. One that has waited for a lock has held up all tables, so it gets only a small share of

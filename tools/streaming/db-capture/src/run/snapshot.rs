@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use capture_stream::{PartialSnapshot, Phase, Problem};
 use cleaner::Cleaned;
 use cli::{Context, Error};
+use database::ReadOptions;
 use database::capture::TableSnapshot;
-use database::{ReadOptions, Warning};
 use streaming_records::{Bookmark, KeyRange};
 
 use super::publish::Origin;
 use super::{Failure, Run, Table};
+use crate::admission::note;
 use crate::chunks::Chunks;
 use crate::held::HeldChanges;
 use crate::publisher::Publisher;
@@ -76,14 +77,6 @@ impl Snapshot {
         let has_rest = self.chunks.as_ref().is_some_and(|chunks| chunks.range.until.is_some());
         self.stage = if has_rest { Stage::Paused } else { Stage::Changes };
     }
-}
-
-/// Converts a warning of the database, without the advice that names options of db-extract.
-fn note(Warning { message, hint }: Warning) -> Problem {
-    let advice = hint
-        .split_once(" --")
-        .map_or(&*hint, |(start, _)| start.rsplit_once([',', ';']).map_or(start, |(first, _)| first));
-    Problem { message, fix: Some(advice.to_owned()), transient_since_ms: None }
 }
 
 impl Run<'_> {
@@ -285,5 +278,6 @@ impl Run<'_> {
         state.settings = progress.settings;
         state.notes = progress.notes;
         state.phase = bookmark.map_or(Phase::Copied, Phase::Following);
+        self.postpone_cascades(name, progress.id);
     }
 }

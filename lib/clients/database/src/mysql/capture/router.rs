@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use fault::FaultKind;
 use mysql_async::binlog::events::{Event, RowsEventData, TableMapEvent};
 
+use super::cascades::{self, ParentEvents};
 use super::names::Names;
 use super::tracker::Tracker;
 use crate::capture::{Followed, Tables};
@@ -23,6 +24,7 @@ pub(super) struct Router {
     pub(super) names: Names,
     /// The followed tables, by the ID that their events have.
     mapped_tables: HashMap<u64, MappedTable>,
+    parent_events: ParentEvents,
     /// The tables that the current transaction has changed.
     changed_tables: Vec<String>,
     /// The tables that have a report.
@@ -73,6 +75,7 @@ impl Router {
         Self {
             names: Names::new(schema),
             mapped_tables: HashMap::new(),
+            parent_events: ParentEvents::default(),
             changed_tables: Vec::new(),
             trackers: BTreeMap::new(),
         }
@@ -82,6 +85,7 @@ impl Router {
     pub(super) fn forget(&mut self, table: &str) {
         self.mapped_tables.retain(|_, mapped| mapped.name != table);
         self.trackers.remove(table);
+        self.parent_events.clear();
     }
 
     /// Gives each table with a report its tracker.
@@ -106,13 +110,22 @@ impl Router {
             Entry::Savepoint(_) => {}
             Entry::Rollback(_) => self.abandon(tables, "the log has changes that were rolled back", false),
             Entry::XaPrepare => self.abandon(tables, "XA transactions change it", true),
-            Entry::NewFile => self.mapped_tables.clear(),
+            Entry::NewFile => {
+                self.mapped_tables.clear();
+                self.parent_events.clear();
+            }
             Entry::Incident => {
                 mark_all_stale(tables, log, "the server reports that changes are missing from its log");
             }
             Entry::Statement(statement) => self.handle_statement(&statement, tables, log)?,
-            Entry::TableMap(event, map) => self.handle_table_map(event, map, tables, log)?,
-            Entry::Rows(rows) => self.handle_rows(rows, tables, log)?,
+            Entry::TableMap(event, map) => {
+                self.parent_events.add(event, map, tables, &self.names);
+                self.handle_table_map(event, map, tables, log)?;
+            }
+            Entry::Rows(rows) => {
+                self.parent_events.mark_children(rows, tables, |table| is_wanted_by(table, log));
+                self.handle_rows(rows, tables, log)?;
+            }
         }
         Ok(())
     }
@@ -161,6 +174,10 @@ impl Router {
             let target = statement.target(schema, logged_name);
             if let Some(reason) = statement.find_gap(target) {
                 table.mark_stale(reason);
+                continue;
+            }
+            if cascades::changes_parent(statement, [schema, logged_name], table) {
+                table.mark_stale("a statement has changed a table whose changes cascade to it");
                 continue;
             }
             match Statement::classify(text, target) {

@@ -86,7 +86,7 @@ impl SlotLog {
             saw_until: stored.saw_until.clone(),
             ..LogPosition::default()
         };
-        Ok(Bookmark { columns, snapshot, oid, unpublished, fingerprint })
+        Ok(Bookmark { columns, snapshot, oid, unpublished, fingerprint, ..Bookmark::default() })
     }
 
     /// Returns the OID of the checkpoint's table, which may have been renamed, dropped or replaced.

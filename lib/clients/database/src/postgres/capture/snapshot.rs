@@ -71,6 +71,7 @@ impl SlotLog {
             oid: table.oid,
             unpublished: plan.unpublished,
             fingerprint,
+            ..Bookmark::default()
         };
         Ok(Ok((snapshot, bookmark)))
     }
@@ -124,6 +125,18 @@ impl SlotLog {
             key.clear();
         }
         Ok(Ok(Plan { columns, key, unpublished, partitions, warnings }))
+    }
+
+    /// Whether the step itself adds a table to the publication, when its snapshot starts.
+    pub(super) fn would_publish(&self, table: &Table) -> Result<bool> {
+        let is_owner = format!(
+            "EXISTS (SELECT FROM pg_catalog.pg_class
+             WHERE oid = {} AND pg_has_role(relowner, 'USAGE') AND relpersistence = 'p' AND relkind IN ('r', 'p'))",
+            table.oid
+        );
+        Ok(self.owns_publication
+            && self.holds(&is_owner)?
+            && ReplicaIdentity::query(&self.log.catalog, table.oid)?.remedy().is_none())
     }
 
     /// Adds a table to the step's own publication, or removes it. If the server refuses, as it does unless the user

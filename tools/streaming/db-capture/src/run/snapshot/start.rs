@@ -14,6 +14,7 @@ use super::{CONTEXT, FIRST_CHUNK_ROWS, Snapshot, Stage};
 use crate::admission;
 use crate::chunks::Chunks;
 use crate::held::HeldChanges;
+use crate::run::catalog::MAX_TABLES;
 use crate::run::{Run, Table};
 use crate::source::Sequel;
 
@@ -84,13 +85,18 @@ impl Run<'_> {
             return Err(problem.to_error(CONTEXT));
         }
 
+        if self.tables[name].state.topic.is_empty() && self.published_count() >= MAX_TABLES {
+            let reason = format!("the capture already has {MAX_TABLES} tables");
+            return Err(Error::invalid(CONTEXT, reason).hint("exclude it, and give it to another capture"));
+        }
+
         let is_approved =
             is_requested || self.selection.has_rules(name) || !self.job.capture.needs_approval(name);
         if is_approved || !self.tables[name].state.phase.is_new() {
             return Ok(());
         }
         let command = self.job.resnapshot_command(name);
-        Err(Error::invalid(CONTEXT, "it is new, and waits for approval since other tables are hidden")
+        Err(Error::invalid(CONTEXT, "it is new, and waits for approval")
             .hint(format!("name it in `tables` or `rules`, or exclude it; or publish all of it: {command}")))
     }
 
@@ -141,14 +147,17 @@ impl Run<'_> {
 
     /// Compares the columns with the rules and with those that were published, and finds the topic.
     fn admit(&mut self, name: &str, rows: &mut TableSnapshot, is_requested: bool) -> cli::Result<Admitted> {
-        let Table { state, settings, .. } = &self.tables[name];
         admission::check_not_a_twin(&self.selection, name, &rows.columns)?;
-        for unmatched in ColumnTrace::check(self.rules(name), &rows.columns, &state.columns)? {
+        for unmatched in
+            ColumnTrace::check(self.rules(name), &rows.columns, &self.tables[name].state.columns)?
+        {
             rows.warnings
                 .push(Warning { message: unmatched.message, hint: unmatched.hint.unwrap_or_default() });
         }
         self.job.cleaned_columns(self.rules(name), &rows.columns)?;
+        self.approve_columns(name, &rows.columns)?;
 
+        let Table { state, settings, .. } = &self.tables[name];
         if let Some(source) = self.job.source {
             if source.mode == Mode::Snapshot {
                 rows.use_plain_rows();
