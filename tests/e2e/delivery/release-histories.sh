@@ -15,5 +15,5 @@ gitea_up "$WORK" || fail "Gitea does not start: $(tail "$WORK/gitea.log")"
 export GIT_CONFIG_GLOBAL=$WORK/gitconfig GIT_{AUTHOR,COMMITTER}_NAME=person GIT_{AUTHOR,COMMITTER}_EMAIL=person@lan PLAIN_REGISTRY
 rounds=${ROUNDS:-3}
 [ -z "${SOAK:-}" ] || rounds=30
-PYTHONPATH=$ROOT/tests/oracles python3 -B -m release_histories "${SEED:-1}" $rounds || fail "seed ${SEED:-1}"
+PYTHONPATH=$ROOT/tests/oracles python3 -B -m release_histories "${SEED:-1}" "$rounds" || fail "seed ${SEED:-1}"
 proved "no withdrawn release returns, no other environment changes, and each pinned digest can be pulled"

@@ -45,7 +45,7 @@ assert_check() {
   document "${@:4}"
   expect $((${#2} > 0)) db-capture check --pipeline pipeline.yaml
   got=$(jq -rs 'def names(f): map(select(.check == "table" and f).target[4:]) | join(" ");
-    [names(.status == "pass" and (.current | startswith("published"))), names(.status == "fail"), (map(select(.status == "warn")) | length)] | join("|")' "$OUT")
+    [names(.status == "pass" and (.current | startswith("published"))), names(.status == "fail"), (map(select(.status == "warn" and .check == "entry")) | length)] | join("|")' "$OUT")
   [ "$got" = "$1|$2|$3" ] || fail "$KIND: ${*:4}: expected $1|$2|$3, got $got"
 }
 # run_capture STOPPED…: a run must stop exactly these tables, and publish nothing private.

@@ -159,7 +159,7 @@ pub struct Logging {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_spool_bytes: Option<String>,
     /// Whether the logs of a pod are left out if its annotations say so.
-    #[serde(default = "crate::defaults::exclude_annotated", skip_serializing_if = "Clone::clone")]
+    #[serde(default = "crate::defaults::exclude_annotated")]
     pub exclude_annotated: bool,
     /// Regular expressions for the text that the shippers replace, besides the certain forms of secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
