@@ -66,12 +66,17 @@ hash=$(printf marker-email | openssl dgst -sha256 -hmac "$HASH_KEY" -r | cut -d'
 proved "a new hash key copies the table again, once"
 
 left_overs() { kafka-lag pipeline.yaml | jq -r 'select(.check // "" | endswith("left-over")).target' | xargs; }
+resnapshot --table orders
+copy_again orders
 sed -i 's/tables: \["\*"/&, "!orders"/' pipeline.yaml
 copy_again
 [ "$(left_overs)" = database/orders ] || fail "the excluded table is not named"
 kafka_admin delete-topic orders
 copy_again
 [ -z "$(left_overs)" ] || fail "the finding outlasts its remedy"
+sed -i 's/, "!orders"//' pipeline.yaml
+copy_again
+assert_failing 'table-stopped database/orders'
 sed -i 's/name: database/name: webshop/; s/capture: database/capture: webshop/' pipeline.yaml
 expect 1 kafka-lag pipeline.yaml
 jq -r 'select(.check == "slot-left-over").fix | match("SELECT [^,]*").string' "$OUT" >remedy.sql

@@ -223,7 +223,9 @@ impl Run<'_> {
                 } else {
                     Phase::New { problem: None }
                 };
-                let table = self.new_table(&name, TableState { phase, ..TableState::default() })?;
+                // A request for an earlier table of this name approves nothing.
+                let state = TableState { phase, request: self.request(&name), ..TableState::default() };
+                let table = self.new_table(&name, state)?;
                 self.tables.insert(name, table);
             }
         }
