@@ -248,7 +248,7 @@ def platform_cases() -> list[Case]:
     backup = """{cluster: {backup: {offsite: {url: 's3://backups/lab', recipients_file: $FILES/age.pub}}},
         logins: {backup: {user: key, password: 'env:OTHER'}}}"""
     updates = "{endpoints: {charts: 'https://127.0.0.1:1/c'}, image_updates: {image: '127.0.0.1:1/u:1', images: [{name: r.lan/a, file: values.yaml}]}}"
-    elastic = "{logins: {elasticsearch: {ca_file: $FILES/leaf.pem}}, addons: [{name: elastic, values: {replicas: 1, storage_class: a, ca_key: 'file:$FILES/leaf.key'}}]}"
+    elastic = "{accept: [addons.elastic.values.ca_key], logins: {elasticsearch: {ca_file: $FILES/leaf.pem}}, addons: [{name: elastic, values: {replicas: 1, storage_class: a, ca_key: 'file:$FILES/leaf.key'}}]}"
     kafka = """{endpoints: {kafka: ['192.0.2.21:9094']}, addons: [{name: kafka, values: {replicas: 1, storage_class: a}}], logins: {kafka: {user: a, password: 'env:OTHER'}},
         tls: {cert_file: $FILES/chain.pem, key: 'file:$FILES/leaf.key'}}"""
     argocd = "{endpoints: {charts: 'https://git.lan/c'}, addons: [{name: argocd}]}"
