@@ -8,6 +8,7 @@ need_chdb || skip "chdb-core is missing"
 cd "$WORK"
 port=$(free_port)
 TZ=Asia/Tokyo job "$CHDB" -B "$ROOT/tests/standins/clickhouse_http.py" "$port" 2>server.log
+trap 'status=$?; end_job "$JOB"; end_test $status' EXIT
 within 120 is_listening "$port"
 ch() { for sql; do curl -sS --fail-with-body --data-binary "$sql" "http://127.0.0.1:$port/"; done; }
 extract() { expect 0 db-extract --url "clickhouse://reader@127.0.0.1:$port/default?sslmode=disable" --table "$1"; }
