@@ -55,14 +55,17 @@ fn replace_all<'a>(patterns: &[Regex], line: Cow<'a, str>) -> Cow<'a, str> {
 
 /// Returns `None` if the pattern does not match.
 fn replace(pattern: &Regex, line: &str) -> Option<String> {
-    let (mut masked, mut end, mut quotes) = (None::<String>, 0, Quotes::default());
+    let mut masked: Option<String> = None;
+    let mut end = 0;
+    let mut quotes = Quotes::default();
     let is_json = line.starts_with("{\"");
     let secrets = pattern.captures_iter(line).filter_map(|groups| groups.get(1).or_else(|| groups.get(0)));
     for secret in secrets.filter(|secret| !secret.is_empty()) {
         if secret.end() <= end {
             continue;
         }
-        let (mut range, mut mask) = (secret.start().max(end)..secret.end(), MASK);
+        let mut range = secret.start().max(end)..secret.end();
+        let mut mask = MASK;
         let is_numeric = |c: char| c.is_ascii_digit() || "+-.".contains(c);
         if is_json && !quotes.is_open_at(line, range.start) && secret.as_str().chars().all(is_numeric) {
             // A number becomes a string, so that the line stays JSON.

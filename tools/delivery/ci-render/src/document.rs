@@ -141,7 +141,7 @@ impl StageParser {
         });
         // Without a scope, GitLab could give a stage's secrets only to every job.
         let has_own_scope = deployment.is_none() && !secrets.is_empty();
-        let secret_scope = secret_scope.or_else(|| name.clone().filter(|_| has_own_scope));
+        let secret_scope = if secret_scope.is_none() && has_own_scope { name.clone() } else { secret_scope };
         keys.finish();
         Some(Stage {
             name: name?,

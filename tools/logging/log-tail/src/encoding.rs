@@ -9,7 +9,7 @@ pub(crate) enum Encoding {
 
 impl Encoding {
     /// Returns the encoding, and the length of its byte order mark. A log that was emptied while its writer went on has
-    /// no mark, and nobody can save it again.
+    /// no mark, so UTF-16 is also recognized without one.
     pub(crate) fn detect(head: &[u8]) -> (Self, usize) {
         match head {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),

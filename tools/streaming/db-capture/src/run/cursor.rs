@@ -341,7 +341,7 @@ enum Comparison {
     Failed(Problem),
 }
 
-/// Fails if the rules hide a text in the cursor, whose last value the state has. A time or a number names nobody.
+/// Refuses a text column as a cursor if the rules hide it, because its last value is stored in the state topic.
 fn check_cursor_is_public(source: &Source, columns: &SourceColumns) -> cli::Result<()> {
     let public = ColumnTrace::new(&source.clean, columns).public_columns();
     for column in &source.cursor {

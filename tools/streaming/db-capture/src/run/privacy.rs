@@ -9,7 +9,7 @@ use streaming_records::SourceColumns;
 use super::Run;
 
 impl Run<'_> {
-    /// Whether the rules hide something, and would publish a column that nobody has seen. A list of `columns` does not.
+    /// Whether new columns need approval. With a list of `columns`, new ones are never read.
     fn guards_columns(&self, name: &str) -> bool {
         let rules = self.rules(name);
         self.job.capture.on_new_table == NewTables::Approve
