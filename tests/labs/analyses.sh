@@ -33,6 +33,7 @@ write_guide_document() {
   eval "$(guide_step analyses 1)"
   [ "$(wc -l <pipeline.yaml)" -le 50 ] || fail "the document has more than 50 lines"
   sed -i "s|^\(nifi: .*\), user: .*|\1, drivers: $NIFI_DRIVERS}|" pipeline.yaml
+  eval "$PLAIN_BROKERS"
   echo 'watch: {lost_max: 5000}' >>pipeline.yaml
 }
 

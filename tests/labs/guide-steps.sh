@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Helpers for tests that follow a guide.
 
+# The command that gives pipeline.yaml the key for brokers without TLS, as those of the labs are.
+PLAIN_BROKERS="sed -i 's/^kafka: {brokers/kafka: {config: {security.protocol: plaintext}, brokers/' pipeline.yaml"
+
 # guide_step GUIDE N: prints the commands of a numbered step, or one that fails if there are none. Where the step shows
 # the whole pipeline.yaml, they edit it as a reader would: the part above the sinks stays as `init` has written it.
 guide_step() {
@@ -13,7 +16,7 @@ guide_step() {
       is_copied = 1
       print "sed -i \047/^sinks:/,$d\047 pipeline.yaml && sed \"s|s3://lake/shop|$LAKE|\" >>pipeline.yaml <<\047END\047"
     }
-    is_shell || is_copied' "$ROOT/docs/$1.md" | grep . || echo false
+    is_shell || is_copied' "$ROOT/docs/$1.md" | grep . | sed "/^bareplane init pipeline/s@\$@ \&\& $PLAIN_BROKERS@" || echo false
 }
 
 # edit_document FILTER [JQ_ARG…]: edits platform.yaml, or the file that DOCUMENT names.

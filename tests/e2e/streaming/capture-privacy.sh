@@ -71,16 +71,36 @@ copy_again orders
 sed -i 's/tables: \["\*"/&, "!orders"/' pipeline.yaml
 copy_again
 [ "$(left_overs)" = database/orders ] || fail "the excluded table is not named"
-kafka_admin delete-topic orders
+expect 0 kafka-topics apply pipeline.yaml
+assert_records 'map(select(.check == "left-over").target) == ["database/orders"]'
+expect 2 kafka-topics apply pipeline.yaml --remove database/users
+expect 0 kafka-topics apply pipeline.yaml --remove database/orders
 copy_again
 [ -z "$(left_overs)" ] || fail "the finding outlasts its remedy"
-sed -i 's/, "!orders"//' pipeline.yaml
+[[ " $(kafka_user_topics | xargs) " != *' orders '* && -z $(warehouse "SELECT to_regclass('orders')") && -z $(find lake/orders -type f) ]] ||
+  fail "something of the table is left"
+proved "an excluded table is a finding, until one command has removed its topic and its copies"
+
+sed -i 's/rules: .*/rules: {users: {columns: [id, email, pin]}}/' pipeline.yaml
+expect 1 kafka-topics plan pipeline.yaml
+assert_records 'map(select(.target == "database/users") | [.check, .current]) == [["table-copy", "its rules have changed"], ["now-visible", "email, pin"]]'
+sed -i 's/email, pin/id/; s/id, id/id/; s/name: database/name: webshop/; s/capture: database/capture: webshop/' pipeline.yaml
+expect 0 kafka-topics apply pipeline.yaml
+assert_records 'any(.check == "step-renamed" and .target == "webshop") and all(.check != "now-visible" and .check != "left-over")'
+copy_again users
+pg 'INSERT INTO users VALUES (3)'
 copy_again
-assert_failing 'table-stopped database/orders'
-sed -i 's/name: database/name: webshop/; s/capture: database/capture: webshop/' pipeline.yaml
-expect 1 kafka-lag pipeline.yaml
-jq -r 'select(.check == "slot-left-over").fix | match("SELECT [^,]*").string' "$OUT" >remedy.sql
-pg "$(cat remedy.sql)" >/dev/null
-[ "$(pg 'SELECT count(*) FROM pg_replication_slots')" = 0 ] || fail "the remedy has left the slot"
-assert_markers marker-salary marker-token
-proved "an excluded table and the slot of a renamed capture are findings, with remedies that work"
+[ "$(warehouse 'SELECT count(*) FROM users') $(pg 'SELECT count(*) FROM pg_replication_slots')" = '3 1' ] || fail "the renamed capture has not continued"
+assert_failing
+proved "the plan names the columns that an edit would show, and a renamed capture continues with its slot"
+
+printf '%s\n' 'version: 1' 'name: shop' "kafka: {brokers: [\"$KAFKA\"]}" 'topics: {other: {}}' >pipeline.yaml
+expect 0 kafka-topics apply pipeline.yaml
+mapfile -t targets < <(jq -r 'select(.check == "left-over") | "--remove=\(.target)"' "$OUT" | sort -u)
+[ "${#targets[@]}" = 3 ] || fail "expected the capture and two sinks"
+expect 0 kafka-topics apply pipeline.yaml "${targets[@]}"
+[[ $(pg 'SELECT count(*) FROM pg_replication_slots') = 0 && -z $(warehouse "SELECT to_regclass('users')") && -z $(find lake/users -type f) ]] ||
+  fail "something of the steps is left"
+expect 0 kafka-topics plan pipeline.yaml
+assert_records 'all(.check != "left-over")'
+proved "the slot, the topics and the copies of removed steps go by their names"

@@ -51,7 +51,7 @@ sources:
      engine: nifi, safe_because: one writer, clean: [$3]}
 YAML
 }
-document native V '{require: [customer, amount]}, {discard: {country: [PL]}}, {one_of: {country: [DE, FR]}}, {drop: [card]}, {rename: {id: order_id}}, {default: {paid: false}}' '' >native.yaml
+document native V '{drop: [card]}, {require: [customer, amount]}, {discard: {country: [PL]}}, {one_of: {country: [DE, FR]}}, {rename: {id: order_id}}, {default: {paid: false}}' '' >native.yaml
 cat >>native.yaml <<'YAML'
   - {name: odd, from: A, table: Odd, mode: incremental, cursor: [Größe], safe_because: one writer, to: X, engine: nifi}
   - {name: maria, from: M, table: order, mode: incremental, cursor: [key], safe_because: one writer, to: Y, engine: nifi}
@@ -85,7 +85,7 @@ diff <(rows ours.V) <(rows V) >"$OUT" || fail "the rows differ"
 [ "$(rows V | wc -l)" -gt 200 ] || fail "there is next to nothing to compare"
 diff <(jq .row.id native.bad | sort) <(rows V.reject | jq .id | sort) >"$OUT" || fail "other rows are rejected"
 kcat -b "$KAFKA" -C -t V.reject -e -q -f '%h\n' | grep -o 'error=[^,]*' | sort -u >"$OUT"
-diff "$OUT" <(printf 'error=clean[%s\n' '0].require' '2].one_of') || fail "a reason is missing"
+diff "$OUT" <(printf 'error=clean[%s\n' '1].require' '3].one_of') || fail "a reason is missing"
 proved "NiFi's processors make the same rows, byte for byte and key for key, and reject the same"
 
 # shellcheck disable=SC2016 # NiFi expressions, not shell variables
@@ -132,6 +132,7 @@ run_reference full W
 apply_and_run full "${clean[@]}"
 diff <(rows ours.W) <(rows W) >"$OUT" || fail "the rows differ"
 diff <(jq .row.id full.bad | sort) <(rows W.reject | jq .row.id | sort) >"$OUT" || fail "other rows are rejected"
+rows W.reject | jq_check -s 'all(.row | has("card") | not)' >/dev/null || fail "a rejected row has the masked column"
 proved "the same holds with record-clean embedded in the flow"
 
 # Row 3 is too new to be read, since row 2 commits later with an earlier time. Each table stores its times differently.
@@ -183,7 +184,7 @@ prints_nothing() { "$@" >"$OUT" && [ ! -s "$OUT" ]; }
 prints_nothing native_flow plan || fail "a second apply would change something"
 prints_nothing native_flow diff || fail "diff has noise"
 sed 's/one_of: {country: \[DE, FR\]}/one_of: {country: [DE]}/' native.yaml >changed.yaml && mv changed.yaml native.yaml
-[ "$(native_flow diff | jq -r .path)" = 'orders/Clean 3: one_of.clean[2].one_of' ] || fail "unexpected diff"
+[ "$(native_flow diff | jq -r .path)" = 'orders/Clean 4: one_of.clean[3].one_of' ] || fail "unexpected diff"
 native_flow apply --keep "$WORK/keep" >"$OUT" || fail "the change is not made"
 native_flow plan >"$OUT" || fail "the change is made, and planned again"
 postgres_do "$WORK/pg" -c "INSERT INTO orders VALUES (9007199254740994, 'new', 1, 1, 'DE', '1', true, now()), (1001, 'new', 1, 1, 'FR', '1', true, now())"

@@ -34,7 +34,7 @@ topics: {plain: {}, keyed: {key: [id]}, masked: {}}
 sources:
   - {name: plain, engine: nifi, from: S, table: fragile, every: 1s, to: plain}
   - {name: keyed, engine: nifi, from: S, table: items, to: keyed, clean: [{require: [note]}]}
-  - {name: masked, engine: nifi, from: S, table: items, to: masked, clean: [{require: [note]}, {mask: {note: 0}}]}
+  - {name: masked, engine: nifi, from: S, table: items, to: masked, columns: [id, note], clean: [{require: [note]}, {mask: {note: 0}}]}
 END
 server=(--url "$NIFI" --timeout 4m)
 apply() { nifi-flow apply --pipeline "$1" "${server[@]}" --drivers "$NIFI_DRIVERS" --keep "$WORK/keep"; }

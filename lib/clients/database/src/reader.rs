@@ -1,5 +1,7 @@
 //! The database-independent interface for reading a table in batches.
 
+use std::collections::BTreeMap;
+
 use message::json_null;
 use streaming_records::{KeyBound, KeyRange, Relation, SourceColumns, TableSample};
 
@@ -248,6 +250,43 @@ pub fn relations(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) ->
         #[cfg(minimal_build)]
         _ => Err(Error::not_in_minimal_build()),
     }
+}
+
+/// Returns the value of [`SourceColumns::collations`] for each of these tables of PostgreSQL or `MySQL`. A table that
+/// is gone is left out.
+///
+/// # Errors
+/// As [`table_names`].
+pub fn collations(
+    url: &Url,
+    password: Option<&str>,
+    wait_policy: &WaitPolicy,
+    tables: &[String],
+) -> Result<BTreeMap<String, BTreeMap<String, String>>> {
+    type Query<'a> = Box<dyn FnMut(&str) -> Result<BTreeMap<String, String>> + 'a>;
+    let mut query: Query = match url {
+        #[cfg(not(minimal_build))]
+        Url::Postgres(server) => {
+            let connection =
+                postgres::Connection::open(server, password, crate::TargetSession::Any, wait_policy)?;
+            Box::new(move |table| postgres::collations(&connection, table))
+        }
+        #[cfg(not(minimal_build))]
+        Url::Mysql(server) => {
+            let mut connection = mysql::Connection::open(server, password, wait_policy)?;
+            Box::new(move |table| mysql::collations(&mut connection, server, table))
+        }
+        _ => Box::new(|_| Ok(BTreeMap::new())),
+    };
+
+    let mut by_table = BTreeMap::new();
+    for table in tables {
+        match query(table) {
+            Err(error) if error.code == Some("no_such_table") => {}
+            collations => _ = by_table.insert(table.clone(), collations?),
+        }
+    }
+    Ok(by_table)
 }
 
 /// Returns the start of a range of `options.table`: about `rows` rows, or all of it. Returns `None` if the table is not

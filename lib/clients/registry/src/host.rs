@@ -1,6 +1,5 @@
 //! One server's API root and authentication scheme, and whether it is up.
 
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -96,7 +95,7 @@ impl LazyHost {
         // Loopback traffic cannot be intercepted, so a local registry without TLS is retried over HTTP. That
         // does not hold through a proxy, and a pinned certificate must not be optional.
         let Options { trust, proxy, .. } = &self.config.http;
-        let may_omit_tls = is_local(server)
+        let may_omit_tls = values::Address::is_local(server)
             && !matches!(proxy, Proxy::Forced(_))
             && !matches!(trust, Trust::Fingerprints(_));
         match connect_with("https") {
@@ -192,7 +191,9 @@ impl Host {
 
     /// Whether a request to `url` is at least as confidential as one to the registry itself.
     pub(crate) fn is_secure_enough(&self, url: &Url) -> bool {
-        url.scheme() == "https" || self.base_url.scheme() == "http" || is_local(url.authority())
+        url.scheme() == "https"
+            || self.base_url.scheme() == "http"
+            || values::Address::is_local(url.authority())
     }
 
     /// Resolves a `Location` header against the URL of its request, rejecting a downgrade from TLS.
@@ -215,29 +216,5 @@ impl Host {
             return Err(invalid_response_error("it redirects to an address without TLS"));
         }
         Ok(target)
-    }
-}
-
-/// Whether a host, with or without a port, is localhost or a loopback address.
-fn is_local(server: &str) -> bool {
-    values::Address::split(server).is_ok_and(|(host, _)| {
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_loopback_hosts_are_local() {
-        for local in ["localhost", "localhost:5000", "127.0.0.1:5000", "127.9.9.9", "[::1]:5000", "[::1]"] {
-            assert!(is_local(local), "{local}");
-        }
-        for remote in
-            ["registry.lan", "localhost.lan:5000", "10.0.0.1:5000", "[2001:db8::1]:5000", "127.0.0.1.lan"]
-        {
-            assert!(!is_local(remote), "{remote}");
-        }
     }
 }

@@ -109,6 +109,9 @@ impl BrokerArgs {
                 .secrets(&secret_settings)
                 .context(format!("reading the settings of {reference}"))?;
         }
+        if !brokers.iter().all(|broker| HostPort::is_local(broker)) {
+            connection = connection.set_default("security.protocol", "ssl").context("connecting to Kafka")?;
+        }
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let proxy = http_options::ProxyArgs::default().proxy()?;

@@ -223,6 +223,11 @@ impl Pipeline {
         native.map(|source| (source, self.capture_of(source)))
     }
 
+    /// Returns the captures, and then those that stand for sources.
+    pub fn all_captures(&self) -> Vec<Capture> {
+        self.captures.iter().cloned().chain(self.captured_sources().map(|(_, capture)| capture)).collect()
+    }
+
     fn capture_of(&self, source: &Source) -> Capture {
         let topic = &self.topics[&source.to];
         let mut clean = source.clean.clone();

@@ -413,7 +413,7 @@ fn decode_join(field: &Field) -> Option<Join> {
     Some(join)
 }
 
-fn decode_sink(field: &Field) -> Sink {
+pub(crate) fn decode_sink(field: &Field) -> Sink {
     let placeholder = || Sink::Lake(Lake::default());
     let Some(mut keys) = field.mapping() else { return placeholder() };
     let kind = keys.required("kind", |f| f.one_of(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));

@@ -28,6 +28,11 @@ impl Pipeline {
         format!("{}.{}", self.name, sink.name())
     }
 
+    /// Returns the group in which a key-value sink shows its progress, while a file stores it.
+    pub fn progress_group(&self, sink: &Sink) -> String {
+        format!("{}.progress", self.sink_group(sink))
+    }
+
     /// Returns the name of the topic that stores the state of a step's windows.
     pub fn state_topic(&self, step: &Windows) -> String {
         format!("{}.parts", self.consumer_group(step))

@@ -81,6 +81,23 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     }
 }
 
+/// Parses a document that was valid when it was recorded. The rules across its fields may have become stricter since.
+pub fn parse_recorded(text: &str) -> Option<Pipeline> {
+    let tree = yaml::parse(text).ok()?;
+    let problems = yaml::Problems::default();
+    let mut pipeline = decode::decode_pipeline(&yaml::Field::root(&tree, &problems))?;
+    pipeline.edges = graph::Edges::new(&pipeline);
+    problems.is_empty().then_some(pipeline)
+}
+
+/// Parses an entry of `sinks` that was recorded.
+pub fn parse_recorded_sink(text: &str) -> Option<Sink> {
+    let tree = yaml::parse(text).ok()?;
+    let problems = yaml::Problems::default();
+    let sink = decode::decode_sink(&yaml::Field::root(&tree, &problems));
+    problems.is_empty().then_some(sink)
+}
+
 /// Returns the line of a path in a document, such as `queries[0].sql`; `None` if the text is not YAML.
 pub fn line_of(text: &str, path: &str) -> Option<u32> {
     Some(yaml::parse(text).ok()?.locate(path).0)

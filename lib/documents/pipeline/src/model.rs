@@ -130,6 +130,14 @@ impl Kafka {
         self.brokers.is_empty() && !self.has_login()
     }
 
+    /// Whether a client without a login needs TLS: by `config`, or else unless all brokers are on its own machine.
+    pub fn needs_tls(&self) -> bool {
+        match self.config.get("security.protocol") {
+            Some(protocol) => protocol.to_ascii_lowercase().ends_with("ssl"),
+            None => !self.brokers.iter().all(|broker| values::Address::is_local(broker)),
+        }
+    }
+
     /// Whether the document has a login, in either form.
     pub fn has_login(&self) -> bool {
         self.security.is_some() || self.login.is_some()

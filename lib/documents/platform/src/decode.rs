@@ -55,7 +55,8 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
     let logins = keys.optional_or("logins", BTreeMap::new(), services::decode_logins);
     let monitoring = keys.optional("monitoring", services::decode_monitoring);
-    let logging = keys.optional("logging", services::decode_logging);
+    let has_audit_log = cluster.as_ref().is_some_and(|cluster| cluster.audit.is_some());
+    let logging = keys.optional("logging", |f| services::decode_logging(f, has_audit_log));
     let addons = keys.optional_or("addons", Vec::new(), |f| f.list(|f| Some(services::decode_addon(f))));
     let image_updates = keys.optional("image_updates", services::decode_image_updates);
     let mut accept = keys.optional_or("accept", Vec::new(), |f| f.list(Field::text));

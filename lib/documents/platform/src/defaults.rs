@@ -15,6 +15,10 @@ pub(crate) fn exclude_annotated() -> bool {
     true
 }
 
+pub(crate) fn ships_audit_log() -> bool {
+    true
+}
+
 pub(crate) fn check_timeout_s() -> u32 {
     300
 }

@@ -164,8 +164,8 @@ pub struct Logging {
     /// Regular expressions for the text that the shippers replace, besides the certain forms of secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub masks: Vec<String>,
-    /// Whether the file of `cluster.audit` is shipped too.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Whether the file of `cluster.audit` is shipped too; by default it is, if there is one.
+    #[serde(default = "crate::defaults::ships_audit_log")]
     pub audit: bool,
     /// The dashboards, as a file for kibana-objects; absent for the starter dashboard.
     #[serde(skip_serializing_if = "Option::is_none")]

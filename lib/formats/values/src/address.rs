@@ -1,7 +1,7 @@
 //! Network addresses: a host and a port, as in the authority of a URL (RFC 3986 §3.2).
 
 use std::fmt;
-use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 
 /// A host and a port: `10.0.0.11:6443`, `[2001:db8::1]:6443`, `cp1.lan:6443`.
@@ -49,6 +49,12 @@ impl Address {
     pub fn with_default_port(text: &str, default_port: u16) -> Result<Self, AddressError> {
         let (host, port) = if is_ipv6(text) { (text, None) } else { Self::split(text)? };
         Ok(Self { host: host.to_owned(), port: port.unwrap_or(default_port) })
+    }
+
+    /// Whether `HOST` or `HOST:PORT` is localhost or a loopback address, so that no network carries its traffic.
+    pub fn is_local(text: &str) -> bool {
+        let Some((host, _)) = split(text) else { return false };
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
 }
 
@@ -142,5 +148,17 @@ mod tests {
     fn an_error_omits_the_password() {
         let message = "me:hunter2@db.lan:5432".parse::<Address>().unwrap_err().to_string();
         assert!(message.contains("db.lan") && !message.contains("hunter2"), "{message}");
+    }
+
+    #[test]
+    fn only_loopback_hosts_are_local() {
+        for local in ["localhost", "localhost:5000", "127.0.0.1:5000", "127.9.9.9", "[::1]:5000", "[::1]"] {
+            assert!(Address::is_local(local), "{local}");
+        }
+        for remote in
+            ["registry.lan", "localhost.lan:5000", "10.0.0.1:5000", "[2001:db8::1]:5000", "127.0.0.1.lan"]
+        {
+            assert!(!Address::is_local(remote), "{remote}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 use pipeline::{Capture, Sink, Size, Span};
 use records::{Finding, Rule, Severity, Status};
 
-use crate::{Heartbeat, Phase, Problem, State, Stream, TableState, copy_name, now_ms};
+use crate::{Heartbeat, Phase, Problem, State, Stream, TableState, now_ms, remove_command};
 
 const TOOL: &str = "db-capture";
 const SILENT: Rule = Rule::new(TOOL, "step-silent", Severity::High, "the step makes no progress")
@@ -160,11 +160,8 @@ impl Report<'_> {
     fn check_table(&mut self, name: &str, table: &TableState) {
         let target = format!("{}/{name}", self.stream.capture.name);
         if table.is_left_over {
-            let topic = &table.topic;
-            self.add(&LEFT_OVER, Status::Warn, &target, "the document no longer selects it").fix(format!(
-                "drop the table {} in each lake and warehouse, and then delete the topics {topic} and {topic}.reject",
-                copy_name(topic)
-            ));
+            let command = remove_command(&target, self.document);
+            self.add(&LEFT_OVER, Status::Warn, &target, "the document no longer selects it").fix(command);
             return;
         }
         if matches!(table.phase, Phase::Dropped { problem: None, .. }) {

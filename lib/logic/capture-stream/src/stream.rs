@@ -43,7 +43,9 @@ pub struct Stream<'a> {
     pub pipeline: &'a Pipeline,
     /// The capture.
     pub capture: &'a Capture,
-    /// `PIPELINE.CAPTURE`.
+    /// The name under which the step first ran. A renamed step keeps its state, its slot and its copies by it.
+    pub first_name: String,
+    /// `PIPELINE.FIRST_NAME`.
     pub name: String,
     /// The settings for further clients.
     pub connection: Connection,
@@ -56,12 +58,27 @@ pub struct Stream<'a> {
     reason = "each method fails if the brokers are unavailable or refuse it"
 )]
 impl<'a> Stream<'a> {
-    /// Creates the clients for a capture.
+    /// Creates the clients for a capture. One that has no state continues that of its former name, if it had one.
     pub fn new(pipeline: &'a Pipeline, capture: &'a Capture, connection: Connection) -> fault::Result<Self> {
+        let mut stream = Self::by_own_name(pipeline, capture, connection)?;
+        if let Some(former_name) = stream.find_former_name()? {
+            stream.name = format!("{}.{former_name}", pipeline.name);
+            stream.first_name = former_name;
+        }
+        Ok(stream)
+    }
+
+    /// Creates the clients for the state that has the capture's present name.
+    pub fn by_own_name(
+        pipeline: &'a Pipeline,
+        capture: &'a Capture,
+        connection: Connection,
+    ) -> fault::Result<Self> {
         let cluster = connection.cluster().context("connecting to Kafka")?;
         Ok(Self {
             pipeline,
             capture,
+            first_name: capture.name.clone(),
             name: format!("{}.{}", pipeline.name, capture.name),
             connection,
             cluster,
@@ -82,8 +99,14 @@ impl<'a> Stream<'a> {
         })
     }
 
-    pub(crate) fn state_topic(&self) -> String {
+    /// Returns the name of the state topic.
+    pub fn state_topic(&self) -> String {
         format!("{}.state", self.name)
+    }
+
+    /// Returns the topic for the changes that wait for the end of their table's snapshot.
+    pub fn held_topic(&self) -> String {
+        format!("{}.held", self.name)
     }
 
     /// Passes the key and the value of each committed message of a topic's first partition to `on_message`, from an

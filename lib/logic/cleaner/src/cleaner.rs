@@ -178,7 +178,7 @@ impl Cleaner {
 
     /// Adds the warnings about the records so far.
     pub(crate) fn collect_warnings(&mut self) {
-        for warning in self.key_guard.as_ref().map_or_default(KeyGuard::warnings) {
+        if let Some(warning) = self.key_guard.as_ref().and_then(KeyGuard::warning) {
             self.warn(warning);
         }
         if self.has_dedupe_overflowed() {

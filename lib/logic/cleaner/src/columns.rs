@@ -28,6 +28,9 @@ pub fn cleaned_columns(rules: &[Rule], source: &SourceColumns) -> fault::Result<
             .hint("keep the columns of the key, or use `hash` for them"));
         }
     }
+
+    let names: Vec<String> = table.names().cloned().collect();
+    table.collations.retain(|name, _| names.contains(name));
     Ok(table)
 }
 
@@ -72,6 +75,7 @@ pub(crate) fn message_columns(
 
     let names: Vec<String> = table.names().cloned().collect();
     table.logical_types.retain(|name, _| names.contains(name));
+    table.collations.retain(|name, _| names.contains(name));
     Some(table)
 }
 
@@ -191,6 +195,7 @@ fn set_type(table: &mut SourceColumns, path: &FieldPath, column_type: &str) {
     let name = path.top_level_name();
     let column = (name.to_owned(), if is_column(path, name) { column_type } else { "json" }.to_owned());
     table.logical_types.remove(name);
+    table.collations.remove(name);
     match table.columns.iter_mut().find(|(other, _)| other == name) {
         Some(existing) => *existing = column,
         None => table.columns.push(column),
@@ -246,6 +251,9 @@ fn copy_column(source: &SourceColumns, from: &FieldPath, table: &mut SourceColum
     let is_whole_column = from.nested_names().is_empty() && to.nested_names().is_empty();
     if is_whole_column && let Some(logical_type) = source.logical_types.get(from.top_level_name()) {
         table.logical_types.insert(to.top_level_name().to_owned(), logical_type.clone());
+    }
+    if is_whole_column && let Some(collation) = source.collations.get(from.top_level_name()) {
+        table.collations.insert(to.top_level_name().to_owned(), collation.clone());
     }
 }
 

@@ -29,8 +29,6 @@ pub(crate) struct KeyGuard {
     originals: HashMap<String, Option<String>>,
     /// True if a row has lacked a key's value that a jq expression could not be tried on.
     has_jq_removed_key: bool,
-    /// True if a key has passed that no column explains, and that may encode a hidden one.
-    has_opaque_key: bool,
     warning: Option<(String, &'static str)>,
     /// The number of records that were rejected for their key, and the reason for the last.
     pub(crate) rejected: Option<(u64, String)>,
@@ -65,8 +63,10 @@ impl KeyGuard {
         else {
             return Ok(Verdict::Passed);
         };
-        self.has_opaque_key |= !is_tombstone && (self.has_masks || self.has_drops) && key.is_opaque();
-        let problem = if is_tombstone && self.may_show_hidden_value(key) {
+        let may_encode_hidden_value = !is_tombstone && (self.has_masks || self.has_drops) && key.is_opaque();
+        let problem = if may_encode_hidden_value {
+            Some("the key has the value of no column, and may encode a hidden one; name its columns with --key, or as the topic's `key`".to_owned())
+        } else if is_tombstone && self.may_show_hidden_value(key) {
             Some("the key of this tombstone may be a hidden value; name its columns with --key, or as the topic's `key`".to_owned())
         } else {
             self.check_identity(key, is_tombstone, is_key_only && (is_change || is_tombstone), is_change)
@@ -170,18 +170,9 @@ impl KeyGuard {
         None
     }
 
-    /// Returns a warning if the rules have removed or masked a column of a key, and one if they could not reach one.
-    pub(crate) fn warnings(&self) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        if self.has_opaque_key {
-            warnings.push(Warning::with_hint(
-                "a key has the value of no column, so it is not cleaned",
-                "if it encodes a column, name that with --key, or as the topic's `key`",
-            ));
-        }
-        if let Some((message, hint)) = &self.warning {
-            warnings.push(Warning::with_hint(message, *hint));
-        }
-        warnings
+    /// Returns a warning if the rules have removed or masked a column of a key.
+    pub(crate) fn warning(&self) -> Option<Warning> {
+        let (message, hint) = self.warning.as_ref()?;
+        Some(Warning::with_hint(message, *hint))
     }
 }

@@ -37,6 +37,7 @@ mod mask_guard;
 mod message_parts;
 mod messages;
 mod nested_json;
+mod redaction;
 mod repeated_value;
 mod row;
 #[cfg_attr(minimal_build, path = "no_schema.rs")]
@@ -51,6 +52,7 @@ pub use columns::cleaned_columns;
 pub use hash_key::{HashKey, ReadSecret};
 pub use lines::{Cleaned, Counts, LineCleaner, MAX_LINE_BYTES};
 pub use messages::{CleanedMessage, Header, InputMessage, MessageCleaner, Outcome, OutputMessage};
+pub use redaction::redact_by_rules;
 pub use step::Violation;
 pub use table::TableCleaner;
 

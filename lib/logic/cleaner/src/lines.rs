@@ -2,6 +2,7 @@
 
 use fault::Context;
 use ndjson::{FieldNameChecker, Line};
+use pipeline::clean::Rule;
 use records::Reject;
 
 use crate::marks::LineMarks;
@@ -79,7 +80,12 @@ impl LineCleaner {
         })
     }
 
-    /// Returns the rules.
+    /// Returns the rules as they were written.
+    pub fn rules(&self) -> &[Rule] {
+        &self.cleaner.rules
+    }
+
+    /// Returns the compiled rules.
     pub fn cleaner_mut(&mut self) -> &mut Cleaner {
         &mut self.cleaner
     }

@@ -9,11 +9,10 @@ use message::change::{Decoder, Event};
 use message::json_null;
 use ndjson::LineReader;
 use pipeline::clean::Rule;
-use records::Reject;
-use serde_json::value::{RawValue, to_raw_value};
 use streaming_records::SourceColumns;
 
 use crate::column_trace::ColumnTrace;
+use crate::redaction::redact;
 use crate::{Cleaned, Cleaner, LineCleaner, MAX_LINE_BYTES, ReadSecret, Warning};
 
 const CONTEXT: &str = "applying its rules";
@@ -21,8 +20,6 @@ const NO_SOURCE: &str = r#"{"db":"","table":"","lsn":"0/0","tx":null,"seq":null,
 
 /// The input at the start of a batch in which misspelt field names are looked for.
 const SAMPLE_BYTES: usize = 64 << 10;
-
-type Object = BTreeMap<String, Box<RawValue>>;
 
 /// Applies a table's rules to its plain rows or change records. Plain rows may have [`json_null::MARK`].
 ///
@@ -175,35 +172,6 @@ fn clean_lines(cleaner: &mut LineCleaner, batch: &[u8]) -> fault::Result<Cleaned
     cleaner.release(&mut cleaned)?;
     cleaner.finish()?;
     Ok(cleaned)
-}
-
-/// Removes all but these columns from a rejected row or change.
-fn redact(reject: &mut Reject, columns: &[String]) {
-    reject.row = reject.row.take().and_then(|record| redacted_record(&record, columns));
-    reject.row_text = None;
-    reject.row_b64 = None;
-}
-
-fn redacted_record(record: &RawValue, columns: &[String]) -> Option<Box<RawValue>> {
-    if !message::change::is_change(record.get().as_bytes()) {
-        return redacted_row(record, columns);
-    }
-
-    let mut change: Object = serde_json::from_str(record.get()).ok()?;
-    for name in ["before", "after"] {
-        if let Some(row) = change.get_mut(name)
-            && row.get() != "null"
-        {
-            *row = redacted_row(row, columns)?;
-        }
-    }
-    to_raw_value(&change).ok()
-}
-
-fn redacted_row(row: &RawValue, columns: &[String]) -> Option<Box<RawValue>> {
-    let mut row: Object = serde_json::from_str(row.get()).ok()?;
-    row.retain(|name, _| columns.contains(name));
-    to_raw_value(&row).ok()
 }
 
 #[cfg(test)]

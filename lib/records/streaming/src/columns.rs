@@ -1,5 +1,7 @@
 //! The column types that a source passes to the commands that receive its rows.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
@@ -25,6 +27,10 @@ pub struct SourceColumns {
     /// types may also be those of `columns`.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub logical_types: Map<String, Value>,
+    /// The way in which the database compares the text of some columns, as `SYSTEM NAME`, such as
+    /// `mysql utf8mb4_general_ci`. Only the headers of db-capture have it. Other text is compared by its bytes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub collations: BTreeMap<String, String>,
 }
 
 fn contains(key: &[String], columns: &[String]) -> bool {

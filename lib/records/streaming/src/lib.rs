@@ -30,5 +30,5 @@ pub use lake::{LakeColumn, LakeFile, LakeMaintenance, LakeTable};
 pub use marks::{Marks, Position};
 pub use message::Message;
 pub use relation::Relation;
-pub use step_progress::{DroppedRows, LastCommit, StepReport, WindowProgress};
+pub use step_progress::{DroppedRows, JobReport, LastCommit, StepReport, WindowProgress};
 pub use warehouse::{Load, LoadPlan};

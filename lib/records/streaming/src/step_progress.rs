@@ -106,6 +106,22 @@ pub struct StepReport {
     /// Whether all windows were closed at this offset.
     #[serde(rename = "over")]
     pub is_finished: bool,
+    /// The facts of a Spark job.
+    pub job: Option<JobReport>,
+}
+
+/// What a Spark job tells about itself, beside the offset of its first partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct JobReport {
+    /// The URL of its checkpoint.
+    pub checkpoint: Option<String>,
+    /// The ID of the last request that it has fulfilled.
+    pub request: u64,
+    /// The start of its last comparison of the results with a fresh computation, in milliseconds since 1970.
+    pub compared_at_ms: Option<u64>,
+    /// The number of results that this comparison has found wrong.
+    pub wrong_results: u64,
 }
 
 impl StepReport {

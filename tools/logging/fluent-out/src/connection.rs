@@ -34,8 +34,10 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    pub(crate) fn new(args: &AuthArgs) -> cli::Result<Self> {
-        if args.certificates.is_given() && !args.tls {
+    pub(crate) fn new(args: &AuthArgs, receivers: &[HostPort]) -> cli::Result<Self> {
+        let is_local = receivers.iter().all(|receiver| HostPort::is_local(&receiver.to_string()));
+        let has_tls = args.tls || !is_local && !args.no_tls;
+        if args.certificates.is_given() && !has_tls {
             return Err(Error::invalid("reading arguments", "the options for certificates need --tls"));
         }
         let hostname = cli::host_name(args.host.as_deref())?;
@@ -45,7 +47,7 @@ impl Credentials {
             hostname,
             shared_key: args.shared_key.as_ref().map(read_secret).transpose()?,
             login: login.transpose()?,
-            tls: args.tls.then(|| tls_config(args)).transpose()?,
+            tls: has_tls.then(|| tls_config(args)).transpose()?,
         })
     }
 }

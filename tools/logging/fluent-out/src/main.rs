@@ -30,6 +30,8 @@
 //! 3.
 //!
 //! # Access denied
+//! If a receiver is on another machine, all are reached by TLS, unless you give `--no-tls`.
+//!
 //! A receiver that denies access, or has an untrusted certificate, is reported and the next one is
 //! tried. If all do, the status is 2. Fluentd also refuses senders with its own host name: set another
 //! with `--host`.
@@ -101,9 +103,12 @@ struct AuthArgs {
     /// Host name to present to receivers [default: that of this machine]
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
-    /// Use TLS
+    /// Use TLS also on this machine
     #[arg(long)]
     tls: bool,
+    /// Send to other machines without TLS
+    #[arg(long, conflicts_with = "tls")]
+    no_tls: bool,
     #[command(flatten)]
     certificates: TlsArgs,
 }

@@ -53,7 +53,7 @@ impl<'a> Sender<'a> {
     pub(crate) fn new(args: &'a Args, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         Ok(Self {
             args,
-            credentials: Credentials::new(&args.auth)?,
+            credentials: Credentials::new(&args.auth, &args.to)?,
             stop: Arc::clone(stop),
             connection: None,
             receiver_index: 0,

@@ -30,7 +30,7 @@ pub(crate) struct FormatArgs {
     /// Notation of time, as in strptime(3), such as '%d.%m.%Y %H:%M:%S%.f'; can be repeated
     #[arg(long = "time-format", value_name = "FORMAT")]
     time_formats: Vec<TimeFormat>,
-    /// Zone of times that name none, such as Europe/Berlin or +01:00 [default: UTC]
+    /// Zone of times that name none, such as Europe/Berlin or +01:00 [default: this machine's]
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     time_zone: Option<LocalZone>,
     /// Drop the events whose first line matches; can be repeated
@@ -63,12 +63,22 @@ impl FormatArgs {
             rules: self.rules.iter().enumerate().map(compile).collect::<Result<_>>()?,
             multiline_start: self.multiline_start.clone(),
             time_formats: self.time_formats.clone(),
-            time_zone: self.time_zone.clone(),
+            time_zone: self.time_zone.clone().or_else(machine_zone),
             drop_patterns: self.drop_patterns.clone(),
             min_level: self.min_level,
             mask_patterns: self.mask_patterns.clone(),
             annotations: Annotations { pods: self.pods.as_deref().map_or_default(read_pods), patterns },
         })
+    }
+}
+
+/// Returns the zone in which the programs of this machine write a time without one; `None` for UTC.
+fn machine_zone() -> Option<LocalZone> {
+    let name = std::env::var("TZ").unwrap_or_else(|_| "/etc/localtime".to_owned());
+    match name.trim_start_matches(':') {
+        "" | "UTC" => None,
+        path if path.starts_with('/') => LocalZone::from_tzif(&std::fs::read(path).ok()?),
+        name => name.parse().ok(),
     }
 }
 

@@ -11,6 +11,7 @@ databases:
   shop: @database@
 
 # With `kafka: {}` the brokers are endpoints.kafka of --platform or $BAREPLANE_PLATFORM.
+# Other machines are reached by TLS; for plain brokers, add `config: {security.protocol: plaintext}`.
 kafka: {brokers: @brokers@}
 
 topics:

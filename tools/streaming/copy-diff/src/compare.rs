@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use capture_stream::Digester;
+use copies::OnRow;
 use streaming_records::SourceColumns;
 
 const MAX_NAMED_KEYS: usize = 20;
 
-pub(crate) type OnRow<'a> = &'a mut dyn FnMut(&[u8]);
 /// Reads all rows of one side, as they are now.
 type ReadRows<'a> = &'a dyn Fn(OnRow) -> cli::Result<()>;
 

@@ -16,7 +16,7 @@ use process::StopSignal;
 use streaming_records::KeyRange;
 
 use crate::Args;
-use crate::sides::{Copy, Database, SourceTable};
+use crate::source::{Database, SourceTable};
 use crate::spill::{Side, Spill};
 
 const RANGE_ROWS: u32 = 100_000;
@@ -252,7 +252,7 @@ impl Verifier<'_> {
         let source = SourceTable::as_published(&self.database, name, rules, table)?;
         let range = source.next_range(pass.after.clone(), RANGE_ROWS)?;
         let sink = self.stream.pipeline.sinks.iter().find(|other| other.name() == sink);
-        let copy = Copy::open(
+        let copy = crate::open_store(
             sink.ok_or_else(|| Error::invalid("reading the pipeline", "no such sink"))?,
             self.access,
         )?;

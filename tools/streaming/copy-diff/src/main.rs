@@ -43,11 +43,11 @@
 //! 0 all copies equal their source; 1 one differs, or could not be read; 2 invalid argument or document; 3 Kafka or a
 //! database is unavailable: try again.
 
-// `sides` reads the rows, and `compare` finds the keys that differ. `follow` compares range by range, through a `Spill`.
+// `source` reads the rows of a table, and `compare` finds the keys that differ. `follow` compares range by range, through a `Spill`.
 
 mod compare;
 mod follow;
-mod sides;
+mod source;
 mod spill;
 
 use std::process::ExitCode;
@@ -57,12 +57,13 @@ use std::time::Duration;
 use capture_stream::{Decision, Selection, State, Stream};
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
+use copies::Store;
 use lake_options::Access;
 use pipeline::{Sink, Span};
 use process::StopSignal;
 use records::{Finding, Rule, Severity, Status};
 
-use crate::sides::{Copy, Database, SourceTable};
+use crate::source::{Database, SourceTable};
 
 #[derive(Parser)]
 struct Args {
@@ -136,7 +137,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let settings = &pipeline.databases[&capture.from];
         let database = Database::new(&settings.url, settings.password.as_ref(), &stop)?;
         let pair =
-            Pair { state: stream.read_state()?, copy: Copy::open(sink, &access)?, stream, database, sink };
+            Pair { state: stream.read_state()?, copy: open_store(sink, &access)?, stream, database, sink };
         let State { source, tables, .. } = &pair.state;
         let selection = Selection::new(capture, &pair.database.relations()?, &source.hidden, tables);
         for (table, decision) in &selection.tables {
@@ -159,13 +160,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
+fn open_store(sink: &Sink, access: &Access) -> cli::Result<Store> {
+    Store::open(sink, access)?
+        .ok_or_else(|| Error::invalid(sink.name(), "only lakes and PostgreSQL can be compared"))
+}
+
 /// A source and one of its sinks.
 struct Pair<'a> {
     stream: Stream<'a>,
     state: State,
     database: Database,
     sink: &'a Sink,
-    copy: Copy,
+    copy: Store,
 }
 
 impl Pair<'_> {

@@ -358,8 +358,11 @@ impl Planner<'_> {
             } else {
                 shorten_id(format!("{name}.{topic}"))
             };
-            let progress =
-                if self.is_continuous { argv("--group", [&group]) } else { argv("--until end", []) };
+            let progress = if self.is_continuous {
+                argv("--group", [&group])
+            } else {
+                argv("--until end --progress-group", [&self.pipeline.progress_group(sink)])
+            };
             let reader =
                 [self.command("kafka-relay"), progress, argv("--from", [&format!("topic:{topic}")])].concat();
             let command =

@@ -14,6 +14,8 @@ pub(crate) struct Job<'a> {
     pub(crate) pipeline: &'a Pipeline,
     pub(crate) document: &'a Input,
     pub(crate) capture: &'a Capture,
+    /// The name under which it first ran, which its messages, its slot and its topics keep.
+    pub(crate) first_name: &'a str,
     /// The entry of `sources` whose one table the capture has.
     pub(crate) source: Option<&'a Source>,
     /// Whether the run ends once it has published what the database has now.
@@ -28,7 +30,7 @@ pub(crate) struct Job<'a> {
 impl<'a> Job<'a> {
     /// Returns the name under which messages are marked.
     pub(crate) fn stream_name(&self) -> String {
-        format!("{}.{}", self.pipeline.name, self.capture.name)
+        format!("{}.{}", self.pipeline.name, self.first_name)
     }
 
     /// Returns the topic for the changes that wait for the end of their table's snapshot.

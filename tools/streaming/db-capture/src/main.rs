@@ -26,8 +26,8 @@
 //!
 //! In PostgreSQL, the slot and the publication are named `bareplane_PIPELINE_STEP`. If the user owns the tables, the
 //! step adds them to the publication, except those without a replica identity, whose updates would then fail. Otherwise an
-//! administrator creates the publication. When you remove or rename a capture, drop both: a slot keeps the log for ever,
-//! and kafka-lag fails until the former step's state topic is deleted.
+//! administrator creates the publication. A capture that gets a new name and keeps its `prefix` continues with both. The slot of
+//! a removed one keeps the log for ever, so kafka-lag fails until `kafka-topics apply --remove` has dropped it.
 //!
 //! The step never counts as a synchronous standby. If `synchronous_standby_names` has `*` or its `application_name`, it
 //! polls the slot. One idle connection waits for a shutdown, so that the stream ends within seconds, whatever is unread.
@@ -64,7 +64,7 @@
 //!   if its rules hide anything and list no `columns`. A request for its snapshot approves it, if it is made after the
 //!   alarm; `resnapshot --waiting` takes all. `on_new_table: publish` ends both waits.
 //! - A table is copied again if the key of its `hash` changes. One that the document no longer selects keeps its topic and
-//!   its copies, and kafka-lag warns until that topic is deleted.
+//!   its copies, and kafka-lag warns until `kafka-topics apply --remove` has removed them.
 //! - If an excluded table is renamed, or one whose rules hide something, it is stopped until the document has its new name.
 //!   `MySQL` and `SQLite` have no IDs of tables, so there a new table is stopped if it has the column names of a hidden one, or
 //!   appears while one vanishes. So is a detached partition of it, and its shadow table of pt-online-schema-change, gh-ost, LHM, pg-osc or `pg_repack`.
@@ -103,7 +103,7 @@
 //! The rules are those of record-clean(1). A jq expression must keep the change record and its columns. A table with `mask`
 //! or `hash` publishes only its listed `columns`. Another table that has all these columns may be a backup or a renamed one,
 //! so it is stopped until `rules` names it. A new rule does not remove earlier messages from the topic, or earlier snapshots
-//! from a lake.
+//! from a lake; `kafka-topics erase` does.
 //!
 //! # Topics
 //! A topic's name is `prefix` and the table's name. It gets a hash if that has other characters than letters, digits, `.`,
@@ -256,17 +256,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Err(Error::invalid("reading arguments", "--state is for a source"))
         }
         (Command::Run(args), _) => {
+            let stream = connect()?;
             let job = Job {
                 pipeline: &pipeline,
                 document: &step.pipeline,
                 capture,
+                first_name: &stream.first_name,
                 source: source.as_ref().map(|(source, _)| *source),
                 is_bounded: args.until.is_some(),
                 state_file: args.state.as_deref(),
                 metrics: &args.metrics,
                 slice: run::MAX_ROUND,
             };
-            Supervisor { job: &job, stream: &connect()?, registry: &args.registry, stop: &stop }.run()?;
+            Supervisor { job: &job, stream: &stream, registry: &args.registry, stop: &stop }.run()?;
             Ok(Answer::Yes)
         }
         (Command::Resnapshot { table, stopped, waiting, .. }, _) => {

@@ -60,6 +60,7 @@ impl World {
             pipeline: &self.pipeline,
             document: &"pipeline.yaml".parse().unwrap(),
             capture,
+            first_name: &capture.name,
             source: source.as_ref().map(|(source, _)| *source),
             is_bounded: true,
             state_file: None,

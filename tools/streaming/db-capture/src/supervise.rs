@@ -7,6 +7,7 @@ use std::time::Duration;
 use capture_stream::Stream;
 use cli::{Context, Error};
 use database::capture::is_log_lost;
+use pipeline::Capture;
 use process::StopSignal;
 use schema_registry_options::{EncodingArgs, RegistryArgs};
 
@@ -56,7 +57,9 @@ impl Supervisor<'_> {
 
     fn attempt(&self, lost: Option<&str>) -> Result<(), Failure> {
         let mut broker = Kafka::open(self.stream)?;
-        let database = Source::open(self.job.pipeline, self.job.capture, self.job.source, self.stop)?;
+        // The names of the slot and the publication follow from the first one of the step.
+        let as_first_run = Capture { name: self.job.first_name.to_owned(), ..self.job.capture.clone() };
+        let database = Source::open(self.job.pipeline, &as_first_run, self.job.source, self.stop)?;
         let topic = match self.job.source {
             Some(source) => Some(Rc::new(self.declared_topic(&source.to, &broker)?)),
             None => None,

@@ -21,8 +21,7 @@ impl Captures {
     pub(crate) fn findings(&self, connection: &Connection, lags: &[Lag]) -> cli::Result<Vec<Finding>> {
         let is_selected = |name: &str| self.step.as_ref().is_none_or(|step| step == name);
         let mut findings = Vec::new();
-        let sources: Vec<_> = self.pipeline.captured_sources().map(|(_, capture)| capture).collect();
-        for capture in self.pipeline.captures.iter().chain(&sources) {
+        for capture in &self.pipeline.all_captures() {
             let sinks: Vec<&Sink> =
                 self.pipeline.sinks_of(capture).filter(|sink| is_selected(sink.name())).collect();
             if sinks.is_empty() && !is_selected(&capture.name) {
@@ -57,7 +56,7 @@ impl Captures {
         }
 
         if self.step.is_none() {
-            findings.extend(capture_stream::find_left_over_slots(&self.pipeline, connection)?);
+            findings.extend(capture_stream::find_left_over_slots(&self.pipeline, connection, &self.path)?);
         }
         Ok(findings)
     }

@@ -55,6 +55,8 @@ pub(crate) struct Job {
     /// The primary key of the source table, if db-extract names it.
     pub(crate) source_key: Vec<String>,
     pub(crate) group: Option<String>,
+    /// The group that only shows the progress of the state file.
+    pub(crate) progress_group: Option<String>,
     pub(crate) has_state_file: bool,
     pub(crate) txn_id: Option<String>,
     pub(crate) key_paths: Vec<String>,
@@ -132,6 +134,7 @@ impl Job {
             codec: Codec::default(),
             source_key: source_key(&key_paths)?,
             group: args.group.clone(),
+            progress_group: args.progress_group.clone(),
             has_state_file: args.state.is_some(),
             txn_id: args.txn_id.clone(),
             key_paths,

@@ -195,6 +195,9 @@ struct Args {
     /// Store the progress in FILE, and continue from it
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
+    /// Also show that progress as the offsets of this group
+    #[arg(long, value_name = "NAME", requires = "state", conflicts_with = "group")]
+    progress_group: Option<String>,
     #[command(flatten)]
     into: batch_options::IntoArgs,
     /// Write exactly once, in transactions

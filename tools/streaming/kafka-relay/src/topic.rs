@@ -115,7 +115,12 @@ fn open_consumer(job: &Job, topic: &str) -> kafka::Result<Consumer> {
             let instance_id = job.txn_id.as_deref();
             Consumer::subscribed(&job.connection, group, instance_id, Isolation::Committed, &[topic])
         }
-        None => Consumer::assigned(&job.connection, None, Isolation::Committed, &BTreeMap::new()),
+        None => Consumer::assigned(
+            &job.connection,
+            job.progress_group.as_deref(),
+            Isolation::Committed,
+            &BTreeMap::new(),
+        ),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Stores the undo journal and the ownership claims in Kafka, so that the command can run on any host.
 //!
 //! Each cluster has one compacted topic. The key `PIPELINE` holds a pipeline's last apply, and
-//! `PIPELINE/TOPIC` holds its claim on a topic. `PIPELINE:engines` holds the engines of its steps; earlier
-//! releases take that for another pipeline's entry, and skip it.
+//! `PIPELINE/TOPIC` holds its claim on a topic. `PIPELINE:engines` holds the engines of its steps, and
+//! `PIPELINE:applied` its document.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,6 +15,7 @@ use kafka::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::applied::Applied;
 use crate::engines::Engines;
 use crate::ownership::{self, Claim, Claims};
 use crate::plan::{TopicChange, TopicState};
@@ -22,6 +23,7 @@ use crate::plan::{TopicChange, TopicState};
 /// The compacted topic that holds the ledger.
 pub(crate) const LEDGER_TOPIC: &str = "__bareplane-topics";
 const ENGINES_SUFFIX: &str = ":engines";
+const APPLIED_SUFFIX: &str = ":applied";
 /// The newest format version of ledger entries that this release reads.
 const LEDGER_FORMAT_VERSION: u64 = 1;
 
@@ -64,6 +66,7 @@ pub(crate) struct Ledger {
     pub(crate) stored_claims: Claims,
     pub(crate) last_apply: Option<Journal>,
     pub(crate) engines: Engines,
+    pub(crate) applied: Applied,
     other_pipelines: BTreeMap<String, Ledger>,
 }
 
@@ -132,6 +135,12 @@ impl Ledger {
         if let Some(owner) = key.strip_suffix(ENGINES_SUFFIX) {
             if owner == pipeline {
                 self.engines = parse_entry(value)?.unwrap_or_default();
+            }
+            return Ok(());
+        }
+        if let Some(owner) = key.strip_suffix(APPLIED_SUFFIX) {
+            if owner == pipeline {
+                self.applied = parse_entry(value)?.unwrap_or_default();
             }
             return Ok(());
         }
@@ -212,6 +221,11 @@ impl<'a> Writer<'a> {
 
     pub(crate) fn write_engines(&self, engines: &Engines) -> cli::Result<()> {
         self.put_entry(&format!("{}{ENGINES_SUFFIX}", self.pipeline), Some(engines))?;
+        self.flush()
+    }
+
+    pub(crate) fn write_applied(&self, applied: &Applied) -> cli::Result<()> {
+        self.put_entry(&format!("{}{APPLIED_SUFFIX}", self.pipeline), Some(applied))?;
         self.flush()
     }
 

@@ -53,6 +53,49 @@
 //! If anything is refused, nothing is changed, and all reasons are listed. Changes are read back, and one
 //! that is not in effect is a finding.
 //!
+//! # Edits
+//!
+//! `apply` records the document, and `plan` ends with 1 until it has (`recorded`). It tells what an edit does:
+//!
+//! - `table-copy`: a table is copied again
+//! - `now-visible`: these columns or tables were hidden, and will be published
+//! - `step-renamed`: a capture, a source, a query or a sink continues under a new name. A window or a transform would
+//!   repeat its rows, so that fails without `--adopt`. A query needs its former checkpoint within reach, as on one machine or
+//!   with `spark.checkpoints`; otherwise it reads its input again
+//! - `left-over`: a slot, topics, a checkpoint or copies that the document no longer names
+//!
+//! A leftover stays a warning of `plan`, `check` and `apply`. Once the pipeline runs with the new document, remove it by its target:
+//!
+//! ```sh
+//! $ kafka-topics apply --pipeline pipeline.yaml --remove database/addresses --remove old-lake
+//! ```
+//!
+//! That needs the logins to the stores, and cannot be undone. A table is dropped only if the pipeline has provably created it,
+//! and no view uses it. The tables of Redshift and of key-value stores, and a checkpoint on another machine, are left to you, with a warning.
+//!
+//! # Erasure
+//!
+//! After a row was deleted in the database, `erase` removes its values from all that the pipeline holds:
+//!
+//! ```sh
+//! $ kafka-topics erase --pipeline pipeline.yaml --table users --key id=7 --timeout 2h
+//! ```
+//!
+//! It has the table copied again, and each query over it write all its results again. The steps must run meanwhile, or by their
+//! schedule; it waits for them, and for other running consumers. It then deletes the earlier messages of these topics and their rejects, removes the
+//! earlier snapshots of their tables in each lake, and vacuums the warehouse. Readers keep all other rows, but lose the history.
+//! One run serves all rows that were deleted before it. If it is interrupted, repeat it.
+//!
+//! Then it searches for the key, and prints a finding `erased` for each place. One that fails tells when the key will go. Results
+//! need not have the key, so they count as erased once they were replaced. Give each value as `db-extract` prints it.
+//!
+//! If a window or a query over events reads the table's topic, or the source has `never_deleted`, a snapshot would harm them. Only the
+//! history of the stores is then removed, and the findings name the rest. Out of its reach are Redshift, the tables of
+//! dbt until their next build, the versions in a bucket, a warehouse's log, and backups.
+//!
+//! For a moment it sets `segment.ms`, and writes an aborted message with the transactional ID `PIPELINE.erase`, so that the
+//! brokers can delete whole files. They do so after `log.retention.check.interval.ms` and `file.delete.delay.ms`.
+//!
 //! # Shared topics
 //!
 //! Several pipelines can name a topic. Only the one that created it changes it, and none changes a setting
@@ -106,9 +149,16 @@
 // `Reconciler` runs each subcommand. `observe` reads the topics from the brokers, `plan` compares them with
 // the document and returns `TopicChange`s and `Refusal`s, and `ledger` stores the undo journal and the claims
 // (see `ownership`) in a compacted topic.
+// `document` compares the rest of the document with the `applied` one: its `edits` and its `left_overs`.
+mod applied;
+mod captured;
+mod document;
+mod edits;
 mod engines;
+mod erase;
 mod findings;
 mod ledger;
+mod left_overs;
 mod observe;
 mod ownership;
 mod plan;
@@ -118,10 +168,13 @@ mod replication;
 mod windows;
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::{Args as Group, Parser, Subcommand};
-use cli::{Input, Out};
+use cli::{Context, Input, Out};
 use kafka_options::BrokerArgs;
+use lake_options::Access;
+use process::StopSignal;
 
 use crate::plan::Permissions;
 use crate::reconciler::Reconciler;
@@ -155,6 +208,20 @@ enum Command {
         job: CommonArgs,
         #[command(flatten)]
         may: Permissions,
+        /// Remove what a finding `left-over` names, with all its rows; may be repeated
+        #[arg(long, value_name = "TARGET")]
+        remove: Vec<String>,
+        #[command(flatten)]
+        stores: StoreArgs,
+    },
+    /// Remove what the pipeline still holds of a deleted row, and search for its key
+    Erase {
+        #[command(flatten)]
+        job: CommonArgs,
+        #[command(flatten)]
+        row: erase::RowArgs,
+        #[command(flatten)]
+        stores: StoreArgs,
     },
     /// Have a query compute its results again
     Rebuild {
@@ -177,6 +244,26 @@ struct CommonArgs {
     brokers: BrokerArgs,
 }
 
+/// The options with which lakes are reached.
+#[derive(Group)]
+struct StoreArgs {
+    #[command(flatten)]
+    aws: aws_options::AwsArgs,
+    #[command(flatten)]
+    catalog: lake_options::CatalogArgs,
+}
+
+impl StoreArgs {
+    fn access<'a>(&'a self, stop: &'a Arc<StopSignal>) -> Access<'a> {
+        Access { aws: &self.aws, catalog: &self.catalog, spool_dir: std::env::temp_dir(), stop }
+    }
+}
+
+fn catch_signals(job: &CommonArgs) -> cli::Result<Arc<StopSignal>> {
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(job.brokers.deadline()));
+    Ok(Arc::new(stop.context("catching signals")?))
+}
+
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
@@ -185,7 +272,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Command::Check { job, step } => Reconciler::open(job)?.check(step.as_deref(), out),
         Command::Plan { job, may } => Reconciler::open(job)?.plan(*may, out),
-        Command::Apply { job, may } => Reconciler::open(job)?.apply(*may, out),
+        Command::Apply { job, may, remove, stores } => {
+            let reconciler = Reconciler::open(job)?;
+            reconciler.apply(*may, remove, &stores.access(&catch_signals(job)?), out)
+        }
+        Command::Erase { job, row, stores } => {
+            let reconciler = Reconciler::open(job)?;
+            erase::run(&reconciler, &job.pipeline, row, &stores.access(&catch_signals(job)?), out)
+        }
         Command::Rebuild { job, step } => Reconciler::open(job)?.rebuild(step),
         Command::Undo(job) => Reconciler::open(job)?.undo(out),
     }

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use capture_stream::now_ms;
 use cli::{Context, Error};
 use kafka::{Cluster, CommittedOffset, Connection, Consumer, Isolation, TopicPartition};
-use pipeline::{Pipeline, Query};
+use pipeline::{Pipeline, Query, Step};
 use records::{Finding, Rule, Severity, Status};
+use serde::Serialize;
+use streaming_records::{JobReport, StepReport};
 
 use crate::engines::was_written;
 use crate::windows::{Definition, Definitions};
@@ -63,9 +66,12 @@ pub(crate) fn check_rebuild(pipeline: &Pipeline, query: &Query, cluster: &Cluste
     {
         return Err(Error::invalid(context, reason).hint("give it a new topic first"));
     }
-    // The job waits for the next snapshot of a captured table.
+    // The job waits for the next snapshot of a table, and the query before it writes all its results again.
     let needs_all = |input: &&pipeline::QueryInput| {
-        !pipeline.graph().is_captured(&input.topic) || input.reads_change_records()
+        let graph = pipeline.graph();
+        let comes_again =
+            graph.has_marks(&input.topic) || graph.kind(&input.topic) == pipeline::TopicKind::Results;
+        !(graph.is_table(input) && comes_again)
     };
     for topic in query.from.values().filter(needs_all).map(|input| &input.topic) {
         let partitions = cluster.topic(topic).context(&context)?.topic_partitions();
@@ -77,20 +83,68 @@ pub(crate) fn check_rebuild(pipeline: &Pipeline, query: &Query, cluster: &Cluste
     Ok(())
 }
 
-/// Leaves a request for the job with this definition, as the metadata of an offset. The job deletes that group.
+/// What a job is asked to do.
+#[derive(Serialize)]
+#[serde(tag = "task", rename_all = "snake_case")]
+pub(crate) enum Task {
+    /// Compute all results again, from all input.
+    Rebuild,
+    /// Continue its state with the present definition.
+    Adopt,
+    /// Continue the checkpoint of its former name.
+    Continue { checkpoint: String },
+    /// Report once it has applied all input so far.
+    CatchUp,
+    /// Write all results again.
+    Republish,
+}
+
+fn request_group(pipeline: &Pipeline, query: &Query) -> String {
+    format!("{}.{}.rebuild", pipeline.name, query.name)
+}
+
+/// Leaves a request for the job with this definition, as the metadata of an offset. The job deletes that group. Returns
+/// the request's ID.
 pub(crate) fn request(
     pipeline: &Pipeline,
     query: &Query,
     connection: &Connection,
-    id: u128,
-    keeps_state: bool,
-) -> cli::Result<()> {
-    let group = format!("{}.{}.rebuild", pipeline.name, query.name);
-    let definition = pipeline_options::query_fingerprint(pipeline, query);
-    let metadata =
-        serde_json::json!({"id": id, "definition": definition, "keeps_state": keeps_state}).to_string();
-    let offsets = [(TopicPartition::new(&query.to, 0), CommittedOffset { offset: 0, metadata })];
+    task: &Task,
+) -> cli::Result<u64> {
+    let group = request_group(pipeline, query);
+    let id = now_ms();
+    let mut request = serde_json::json!(task);
+    request["id"] = id.into();
+    request["definition"] = pipeline_options::query_fingerprint(pipeline, query).into();
+
+    let offsets =
+        [(TopicPartition::new(&query.to, 0), CommittedOffset { offset: 0, metadata: request.to_string() })];
     Consumer::assigned(connection, Some(&group), Isolation::Committed, &BTreeMap::new())
         .and_then(|consumer| consumer.commit(&offsets.into()))
-        .context(format!("writing to the group {group}"))
+        .context(format!("writing to the group {group}"))?;
+    Ok(id)
+}
+
+/// Whether a request for this definition of the query waits for its job.
+pub(crate) fn has_request(pipeline: &Pipeline, query: &Query, cluster: &Cluster) -> cli::Result<bool> {
+    let group = request_group(pipeline, query);
+    let offsets = cluster
+        .committed(&group, &[TopicPartition::new(&query.to, 0)])
+        .context(format!("reading the group {group}"))?;
+    let definition = pipeline_options::query_fingerprint(pipeline, query);
+    Ok(offsets.values().any(|offset| offset.metadata.contains(&definition)))
+}
+
+/// Returns what the job of a Spark step has last told about itself.
+pub(crate) fn report(pipeline: &Pipeline, step: &Step, cluster: &Cluster) -> cli::Result<JobReport> {
+    let group = format!("{}.{}.spark", pipeline.name, step.name);
+    let partitions: Vec<_> = step.inputs.iter().map(|topic| TopicPartition::new(topic, 0)).collect();
+    let offsets = cluster.committed(&group, &partitions).context(format!("reading the group {group}"))?;
+    let reports = offsets.values().filter_map(|offset| StepReport::from_metadata(&offset.metadata).job);
+    Ok(reports.max_by_key(|report| report.request).unwrap_or_default())
+}
+
+/// Returns the URL of a Spark step's checkpoint, if its job or the document tells it.
+pub(crate) fn checkpoint(pipeline: &Pipeline, step: &Step, cluster: &Cluster) -> cli::Result<Option<String>> {
+    Ok(report(pipeline, step, cluster)?.checkpoint.or_else(|| pipeline.spark.checkpoint_of(step.name)))
 }

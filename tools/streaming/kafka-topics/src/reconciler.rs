@@ -1,17 +1,21 @@
 //! Runs check, plan, apply and undo against a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
+use capture_stream::now_ms;
 use cli::{Answer, Context, Error, Out, StepReporter};
 use fault::FaultKind;
 use kafka::{Admin, Cluster, Connection, NewTopic};
+use lake_options::Access;
 use pipeline::Pipeline;
 use records::{Finding, Rule, Severity, Status};
 
+use crate::document::DocumentPlan;
 use crate::ledger::{self, Ledger, Writer};
 use crate::ownership::{self, Claims};
 use crate::plan::{self, ClusterState, Permissions, Plan, Refusal, TopicChange, TopicSpec};
+use crate::queries::Task;
 use crate::{CommonArgs, engines, findings, observe, queries, replication};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
@@ -31,10 +35,12 @@ type DesiredTopics = BTreeMap<String, TopicSpec>;
 
 /// Reconciles the topics of one cluster with a pipeline document.
 pub(crate) struct Reconciler {
-    pipeline: Pipeline,
-    connection: Connection,
-    cluster: Cluster,
-    admin: Admin,
+    pub(crate) pipeline: Pipeline,
+    /// The document's path.
+    pub(crate) path: String,
+    pub(crate) connection: Connection,
+    pub(crate) cluster: Cluster,
+    pub(crate) admin: Admin,
     deadline: Option<Instant>,
 }
 
@@ -45,11 +51,22 @@ impl Reconciler {
         let connection = args.brokers.connection(pipeline.kafka.as_ref())?;
         let cluster = connection.cluster_uncommitted().context("connecting")?;
         let admin = connection.admin().context("connecting")?;
-        Ok(Self { pipeline, connection, cluster, admin, deadline: args.brokers.deadline() })
+        Ok(Self {
+            pipeline,
+            path: args.pipeline.to_string(),
+            connection,
+            cluster,
+            admin,
+            deadline: args.brokers.deadline(),
+        })
     }
 
     fn read_ledger(&self) -> cli::Result<Ledger> {
         Ledger::read(&self.connection, &self.cluster, &self.pipeline.name)
+    }
+
+    fn plan_document(&self, ledger: &Ledger) -> cli::Result<DocumentPlan<'_>> {
+        DocumentPlan::new(&self.pipeline, &self.path, &ledger.applied, &self.connection, &self.cluster)
     }
 
     fn open_writer(&self) -> cli::Result<Writer<'_>> {
@@ -73,8 +90,17 @@ impl Reconciler {
     }
 
     /// Like [`Self::observe`], but also reads the newest messages of topics that name a partitioner.
-    fn observe_with_partitioners(&self, ledger: &Ledger) -> cli::Result<(DesiredTopics, ClusterState)> {
+    fn observe_with_partitioners(
+        &self,
+        ledger: &Ledger,
+        document: &DocumentPlan,
+    ) -> cli::Result<(DesiredTopics, ClusterState)> {
         let (desired_topics, mut state) = self.observe(ledger, &ledger.claims())?;
+        // A topic that is no longer declared goes back to the capture that writes it.
+        let captured = document.captured.live_topics();
+        state.claims.retain(|name, _| {
+            desired_topics.contains_key(name) || !captured.contains(name.trim_end_matches(".reject"))
+        });
         observe::find_partitioner_changes(&self.connection, &self.pipeline, &mut state.topics)?;
         Ok((desired_topics, state))
     }
@@ -118,7 +144,8 @@ impl Reconciler {
             }
             return out.emit_findings(engine_findings.filter(|finding| finding.target == step));
         }
-        let (desired_topics, state) = self.observe_with_partitioners(&ledger)?;
+        let document = self.plan_document(&ledger)?;
+        let (desired_topics, state) = self.observe_with_partitioners(&ledger, &document)?;
         let plan = plan::plan(&desired_topics, &state, Permissions::default());
         let mut findings = findings::compare(&self.pipeline, &desired_topics, &state, &plan);
         findings.extend(replication::findings(&self.pipeline, &self.cluster, &state.topics)?);
@@ -126,6 +153,8 @@ impl Reconciler {
             findings
                 .into_iter()
                 .chain(left_over_findings(&plan, Permissions::default()))
+                .chain(document.left_over_findings())
+                .chain(document.refusals)
                 .chain(engine_findings),
         )
     }
@@ -136,7 +165,7 @@ impl Reconciler {
                 .hint("a window needs a new name and a new topic; db-capture resnapshot reads a table again")
         })?;
         queries::check_rebuild(&self.pipeline, query, &self.cluster)?;
-        queries::request(&self.pipeline, query, &self.connection, now_ms(), false)?;
+        queries::request(&self.pipeline, query, &self.connection, &Task::Rebuild)?;
         let mut engines = self.read_ledger()?.engines;
         engines.queries.extend(queries::definitions(&self.pipeline).remove_entry(step));
         self.open_writer()?.write_engines(&engines)?;
@@ -146,7 +175,8 @@ impl Reconciler {
 
     pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
-        let (desired_topics, mut state) = self.observe_with_partitioners(&ledger)?;
+        let document = self.plan_document(&ledger)?;
+        let (desired_topics, mut state) = self.observe_with_partitioners(&ledger, &document)?;
         if permissions.adopt {
             state.adopt(&desired_topics);
         }
@@ -157,15 +187,57 @@ impl Reconciler {
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
         out.emit_findings(&engines.edits)?;
         out.emit_findings(replication::findings(&self.pipeline, &self.cluster, &state.topics)?)?;
-        let unrecorded = engines.unrecorded.iter().filter(|_| plan.changes.is_empty());
-        let are_engines_current =
-            out.emit_findings(engines.refusals.iter().chain(unrecorded))? == Answer::Yes;
-        Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty() && are_engines_current))
+        out.emit_findings(document.effects())?;
+        out.emit_findings(document.left_over_findings())?;
+
+        let mut failures = engines.refusals;
+        failures.extend(document.refusals.iter().cloned());
+        if plan.changes.is_empty() {
+            failures.extend(engines.unrecorded);
+            failures.extend(document.unrecorded());
+        }
+        let is_current = out.emit_findings(failures)? == Answer::Yes;
+        Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty() && is_current))
     }
 
-    pub(crate) fn apply(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
-        let mut ledger = self.read_ledger()?;
-        let (desired_topics, mut state) = self.observe_with_partitioners(&ledger)?;
+    /// Applies the document, and then removes the leftovers that have these `targets`.
+    pub(crate) fn apply(
+        &self,
+        permissions: Permissions,
+        targets: &[String],
+        access: &Access,
+        out: &mut Out,
+    ) -> cli::Result {
+        let ledger = self.read_ledger()?;
+        let mut document = self.plan_document(&ledger)?;
+        document.check_targets(targets)?;
+        let mut recorded = ledger.applied.clone();
+        if self.apply_topics(ledger, &document, permissions, out)? == Answer::No {
+            return Ok(Answer::No);
+        }
+
+        out.emit_findings(document.effects())?;
+        document.hand_over_checkpoints(&self.connection, &self.cluster)?;
+        if document.desired != recorded {
+            self.open_writer()?.write_applied(&document.desired)?;
+            recorded = document.desired.clone();
+        }
+
+        document.remove(targets, &self.connection, &self.admin, access, out)?;
+        if document.desired != recorded {
+            self.open_writer()?.write_applied(&document.desired)?;
+        }
+        out.emit_findings(document.left_over_findings())
+    }
+
+    fn apply_topics(
+        &self,
+        mut ledger: Ledger,
+        document: &DocumentPlan,
+        permissions: Permissions,
+        out: &mut Out,
+    ) -> cli::Result {
+        let (desired_topics, mut state) = self.observe_with_partitioners(&ledger, document)?;
         let adopted_claims = if permissions.adopt { state.adopt(&desired_topics) } else { Vec::new() };
         let plan = plan::plan(&desired_topics, &state, permissions);
         let mut engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
@@ -175,7 +247,11 @@ impl Reconciler {
         } else {
             out.emit_findings(&engines.edits)?;
         }
-        let engine_answer = out.emit_findings(engines.refusals.iter().filter(|_| !permissions.adopt))?;
+        let engine_answer = if permissions.adopt {
+            Answer::Yes
+        } else {
+            out.emit_findings(engines.refusals.iter().chain(&document.refusals))?
+        };
         if report_refusals("applying", &plan.refusals, out)? == Answer::No || engine_answer == Answer::No {
             return Ok(Answer::No);
         }
@@ -186,7 +262,7 @@ impl Reconciler {
             .iter()
             .filter(|query| permissions.adopt && state.topics.contains_key(&query.to))
         {
-            queries::request(&self.pipeline, query, &self.connection, now_ms(), true)?;
+            queries::request(&self.pipeline, query, &self.connection, &Task::Adopt)?;
         }
         if engines.desired != ledger.engines {
             self.open_writer()?.write_engines(&engines.desired)?;
@@ -205,7 +281,7 @@ impl Reconciler {
         if !plan.changes.is_empty() || unfinished_apply.is_some() {
             let (writer, cluster_id) = (self.open_writer()?, self.admin.cluster_id());
             let resumed_apply = unfinished_apply.filter(|last| last.is_for(cluster_id.as_deref()));
-            let mut journal = ledger::merge_journal(resumed_apply, plan.changes.clone(), now_ms());
+            let mut journal = ledger::merge_journal(resumed_apply, plan.changes.clone(), now_ms().into());
             journal.cluster_id = cluster_id;
             writer.write_journal(Some(&journal))?;
             self.execute(&plan.changes, out)?;
@@ -371,8 +447,4 @@ fn report_refusals(context: &str, refusals: &[Refusal], out: &mut Out) -> cli::R
 fn left_over_findings(plan: &Plan, permissions: Permissions) -> impl Iterator<Item = Finding> {
     let unpruned_topics = plan.left_over_topics.iter().filter(move |_| !permissions.should_prune());
     unpruned_topics.map(|topic| LEFT_OVER_TOPIC_RULE.finding(topic, Status::Warn))
-}
-
-fn now_ms() -> u128 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_millis())
 }

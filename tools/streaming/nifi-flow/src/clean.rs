@@ -28,6 +28,12 @@ const SCALAR_REGEX: &str = r#"(?:"[^"\\]*+(?:\\.[^"\\]*+)*+"|[^",{}\[\]]*+)"#;
 
 /// Returns the operations for each rule of a source.
 pub(crate) fn translate_rules(source: &pipeline::Source) -> Result<Vec<Vec<LineOperation>>, String> {
+    let mut after_first_check =
+        source.clean.iter().skip_while(|rule| !matches!(rule, Rule::Require(_) | Rule::OneOf(_)));
+    if let Some(rule) = after_first_check.find(|rule| matches!(rule, Rule::Drop(_) | Rule::Keep(_))) {
+        return Err(format!("{}: a row that an earlier rule rejects would keep these columns", rule.name()));
+    }
+
     let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
     let translate = |rule: &Rule| {
         translate_rule(rule, &mut columns).map_err(|reason| format!("{}: {reason}", rule.name()))

@@ -63,7 +63,7 @@ pub(crate) fn render(
     let Some(kafka) = &pipeline.kafka else {
         return Err(vec!["kafka: missing: NiFi writes to Kafka".into()]);
     };
-    if !kafka.config.is_empty() {
+    if kafka.config.keys().any(|name| name != "security.protocol") {
         cli::warn("kafka.config is for librdkafka, and not applied; set those of the Java client in NiFi");
     }
     if let Some(path) = kafka.login.as_ref().and_then(|login| login.ca_file.as_ref()) {
@@ -71,7 +71,7 @@ pub(crate) fn render(
     }
     let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
     let names_columns = sources.iter().any(|source| pipeline.graph().needs_column_headers(&source.to));
-    let services = add_shared_services(&mut flow, kafka.has_login(), names_columns);
+    let services = add_shared_services(&mut flow, kafka, names_columns);
     let mut pools_by_database = BTreeMap::new();
     let mut errors = Vec::new();
     for (index, source) in (0..).zip(&sources) {
@@ -120,7 +120,7 @@ pub(crate) fn render(
     Err(errors)
 }
 
-fn add_shared_services(flow: &mut ProcessGroup, has_security: bool, names_columns: bool) -> Services {
+fn add_shared_services(flow: &mut ProcessGroup, kafka: &pipeline::Kafka, names_columns: bool) -> Services {
     let mut writer_properties = vec![
         ("Output Grouping", "output-oneline".to_owned()),
         ("Suppress Null Values", "never-suppress".to_owned()),
@@ -132,12 +132,12 @@ fn add_shared_services(flow: &mut ProcessGroup, has_security: bool, names_column
         writer_properties.push(("Schema Write Strategy", "full-schema-attribute".to_owned()));
     }
     let mut kafka_properties = vec![("bootstrap.servers", "#{kafka.brokers}".to_owned())];
-    if has_security {
+    if kafka.has_login() {
         let setting_names = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
         kafka_properties.extend(setting_names.map(|name| (name, format!("#{{kafka.{name}}}"))));
     } else {
-        // The default is SSL from NiFi 2.11.
-        kafka_properties.push(("security.protocol", "PLAINTEXT".to_owned()));
+        let protocol = if kafka.needs_tls() { "SSL" } else { "PLAINTEXT" };
+        kafka_properties.push(("security.protocol", protocol.to_owned()));
     }
     Services {
         record_writer: flow.add_service(

@@ -72,8 +72,10 @@
 //! # Cleaning
 //!
 //! NiFi supports `require`, `drop`, `default`, `one_of` and `discard`, and, if the source lists its
-//! `columns`, `keep` and `rename`. For a source with any other rule, the flow runs record-clean(1), which must be on
-//! NiFi's PATH; rejected rows are then its reject records. The rules are in the flow, and the key of `hash`, which must be
+//! `columns`, `keep` and `rename`. A source whose rules hide anything must list its `columns`, or `keep` some, so that no new one is published.
+//!
+//! For a source with any other rule, or with a check before a `drop` or `keep`, the flow runs record-clean(1), which must be on
+//! NiFi's PATH. Rejected rows are then its reject records, without the hidden columns. The rules are in the flow, and the key of `hash`, which must be
 //! text, is a secret parameter. With `--record-clean`, all rules and keys are read on the NiFi machines instead.
 //!
 //! # Running once

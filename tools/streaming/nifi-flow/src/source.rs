@@ -7,7 +7,7 @@ pub(crate) mod reader;
 use nifi::component_type::{self, ComponentType};
 use nifi::{Connectable, ProcessGroup, Processor, Retries, Schedule};
 use pipeline::clean::Rule;
-use pipeline::{Pipeline, Source};
+use pipeline::{Pipeline, Source, TableRules};
 
 use self::publish::Target;
 use self::reader::Table;
@@ -142,6 +142,15 @@ pub(crate) fn add_processors(
     services: &Services,
     pool_id: &str,
 ) -> Result<(), String> {
+    let rules = TableRules { columns: Vec::new(), clean: source.clean.clone() };
+    let keeps_named_columns = source.clean.iter().any(|rule| matches!(rule, Rule::Keep(_)));
+    if rules.hides_anything() && source.columns.is_empty() && !keeps_named_columns {
+        return Err(
+            "its rules hide something, and NiFi would publish a new column unasked; list its `columns`"
+                .to_owned(),
+        );
+    }
+
     let has_marks = marks::are_written(pipeline, source);
     if has_marks && group.release() < marks::FIRST_RELEASE {
         return Err(
@@ -278,7 +287,7 @@ fn add_record_clean(chain: &mut ProcessorChain, command: &CleanCommand) {
     };
     let clean_processor = chain.push(clean_processor, &["output stream"], &["nonzero status"]);
     let reject_processor = Processor {
-        dynamic_properties: command.properties("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
+        dynamic_properties: command.properties("exec \"$@\" --redact --reject /dev/fd/3 3>&1 >/dev/null"),
         auto_terminated: &["original"],
         position: (COLUMN_SPACING, chain.next_y - ROW_SPACING),
         retried_relationships: &["nonzero status"],

@@ -212,7 +212,7 @@ use crate::dynamo::Dynamo;
 use crate::item::ItemParser;
 use crate::loader::{Loader, MAX_LINE_BYTES, Source};
 use crate::rejects::Rejects;
-use crate::store::Store;
+use crate::store::{ScanCursor, Store};
 
 #[derive(Parser)]
 struct Args {
@@ -253,6 +253,9 @@ struct Args {
     /// Read Kafka messages, one a line
     #[arg(long)]
     messages: bool,
+    /// Print the rows that the table has, instead of writing any
+    #[arg(long, conflicts_with_all = ["input", "messages"])]
+    dump: bool,
     #[command(flatten)]
     platform: platform_options::PlatformArgs,
     #[command(flatten)]
@@ -283,7 +286,7 @@ fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
-fn run(args: &Args, _: &mut Out) -> cli::Result {
+fn run(args: &Args, out: &mut Out) -> cli::Result {
     let config = SinkConfig::from_args(args)?;
     let parser = ItemParser::new(&config.pk, config.sk.as_deref(), config.version_field.as_deref())
         .invalid("reading arguments")?;
@@ -291,6 +294,10 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     let stop =
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?;
     let stop = Arc::new(stop);
+    if args.dump {
+        return dump(&mut *open_store(&config, args, &stop)?, config.sk.is_some(), out);
+    }
+
     let context = format!("reading {}", args.input);
     let mut lines = LineReader::new(args.row_input.open(&args.input, &stop)?, MAX_LINE_BYTES)
         .with_name_checker(parser.required_fields(args.messages));
@@ -307,6 +314,22 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     load_result
         .and(metrics_result)
         .map(|()| args.rejects.answer(counts.rejected_rows + counts.substituted_rows))
+}
+
+fn dump(store: &mut dyn Store, has_sk: bool, out: &mut Out) -> cli::Result {
+    let mut cursor = ScanCursor::default();
+    while let Some(keys) = store.scan(&mut cursor, has_sk)? {
+        for keys in keys.chunks(store.batch_size()) {
+            for found in store.fetch(keys, true)?.into_iter().flatten() {
+                if let Some(row) = found.row
+                    && !found.is_deleted
+                {
+                    out.write_rows(format!("{row}\n").as_bytes())?;
+                }
+            }
+        }
+    }
+    Ok(cli::Answer::Yes)
 }
 
 /// A step that reads its topics keeps its bad rows beside them.

@@ -120,7 +120,7 @@
 //! # Files
 //!
 //! The file of `--reject` is overwritten by each run. Only its owner can read it, because plain rows are not
-//! masked there. If there is a `mask` or `hash`, change records are saved without the masked, hashed and
+//! masked there, except with `--redact`. If there is a `mask` or `hash`, change records are saved without the masked, hashed and
 //! dropped columns, or without `row` if these cannot be found. Errors never show such values. In
 //! `db-extract --into`, rows are added to the file instead, once for each batch, until you remove it.
 //!
@@ -180,6 +180,9 @@ struct Args {
     /// Write bad rows to FILE and continue
     #[arg(long, value_name = "FILE")]
     reject: Option<PathBuf>,
+    /// Leave the fields that rules hide out of these rows, so that they can be published
+    #[arg(long, requires = "reject")]
+    redact: bool,
     /// Exit with status 1 if more rows are rejected: a number, or a share such as 1%
     #[arg(long, value_name = "N", requires = "reject")]
     max_reject: Option<RejectLimit>,
@@ -268,6 +271,7 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: &[Rule], out: &m
         _ => {
             let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
             let mut runner = Runner::new(&args.rows, cleaner, rejects, out)?;
+            runner.redacts_rejects = args.redact;
             let result = runner.clean_all(&args.rows, &args.row_input);
             counts = runner.counts();
             result.map(|()| Answer::Yes)

@@ -19,6 +19,8 @@ pub(crate) struct Runner<'a> {
     lines: LineCleaner,
     has_masks: bool,
     rejects: Option<RejectWriter>,
+    /// Whether rejected rows lose the fields that the rules hide.
+    pub(crate) redacts_rejects: bool,
     out: &'a mut Out,
     /// A reused buffer for the output.
     cleaned: Cleaned,
@@ -39,6 +41,7 @@ impl<'a> Runner<'a> {
             lines: LineCleaner::new(cleaner, &context)?,
             context,
             rejects,
+            redacts_rejects: false,
             out,
             cleaned: Cleaned::default(),
             unmatched_since: None,
@@ -125,7 +128,10 @@ impl<'a> Runner<'a> {
 
         let write_result = self.out.write_rows(&self.cleaned.lines);
         if let Some(rejects) = &mut self.rejects {
-            for reject in &self.cleaned.rejects {
+            for reject in &mut self.cleaned.rejects {
+                if self.redacts_rejects {
+                    cleaner::redact_by_rules(reject, self.lines.rules());
+                }
                 rejects.write(reject)?;
             }
             rejects.flush()?;

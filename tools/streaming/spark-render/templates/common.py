@@ -59,6 +59,7 @@ def stop_local_session(spark: SparkSession) -> None:
 
 SAME = re.compile(r"security\.protocol|client\.id|ssl\.(?:endpoint.*|cipher.*|key\.password)|sasl\.kerberos\.service\.name|"
                   r"(?:request|session|metadata|fetch|max|retry|reconnect|connections)\..*|compression\.type|linger\.ms|batch\.size")
+LOCAL_BROKER = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+")
 SETTING = re.compile(r"[a-z0-9_]+(?:\.[a-z0-9_]+)+|acks|debug|partitioner|retries")
 
 
@@ -106,6 +107,8 @@ def kafka_options(brokers: str) -> dict[str, str]:
             config[name.strip()] = value.strip()
     if "password" in STEP:
         config["sasl.password"] = password_of(STEP["password"])
+    if not all(LOCAL_BROKER.fullmatch(broker) for broker in brokers.split(",")):
+        config.setdefault("security.protocol", "SSL")
     options = {"kafka.bootstrap.servers": brokers}
     user, password = config.pop("sasl.username", None), config.pop("sasl.password", None)
     mechanism = config.pop("sasl.mechanism", None) or config.pop("sasl.mechanisms", None)
@@ -145,8 +148,9 @@ def add_counts(counts: Mapping[str, Mapping[str, int]], topic: str, totals: dict
 
 
 def publish_offsets(spark: SparkSession, options: dict[str, str], ends: dict[str, dict[str, int]],
-                    update_totals: Callable[[str, dict[str, int]], dict[str, int]], is_once: bool) -> bool:
-    """Copies each topic's offsets and its totals of dropped rows to a consumer group, for kafka-lag. The job does not resume from them.
+                    update_totals: Callable[[str, dict[str, int]], dict[str, int]], is_once: bool, job: Mapping[str, object]) -> bool:
+    """Copies each topic's offsets, its totals of dropped rows and the facts of the `job` to a consumer group, for kafka-lag and
+    kafka-topics. The job does not resume from them.
 
     Returns whether that has worked.
     """
@@ -163,7 +167,7 @@ def publish_offsets(spark: SparkSession, options: dict[str, str], ends: dict[str
             stored = earlier.get(kafka.common.TopicPartition(topic, 0))
             totals = update_totals(topic, json.loads(stored and stored.metadata() or "{}").get("recent", {}))
             for partition, end in partitions.items():
-                metadata = json.dumps({"last_commit": last_commit} | ({"recent": totals} if partition == "0" else {}))
+                metadata = json.dumps({"last_commit": last_commit} | ({"recent": totals, "job": job} if partition == "0" else {}))
                 offsets.put(kafka.common.TopicPartition(topic, int(partition)), kafka.clients.consumer.OffsetAndMetadata(end, metadata))
         admin.alterConsumerGroupOffsets(GROUP, offsets).all().get()
         return True

@@ -699,7 +699,7 @@ def stream(args):
         told, still, after, retained, known, kept = step(rows, still_open, marks, state.retained_before(number), state.known_before(number), now_us)
         send(without_sent(told, options, started_ms[str(number)]) if str(number) in started_ms else told, still, after)
         state.keep(number, still, after, retained, known)
-        publish_offsets(spark, options, ends, lambda topic, _: after["dropped"].get(topic, {}), args.once)
+        publish_offsets(spark, options, ends, lambda topic, _: after["dropped"].get(topic, {}), args.once, {"checkpoint": state.files.makeQualified(state.path(args.checkpoint)).toString()})
         for frame in kept:
             frame.unpersist()
 

@@ -56,8 +56,9 @@ def rejected_messages(name: str, read: Reader) -> DataFrame:
 class Reporter:
     """Publishes the offsets of the query and how many rows it drops, and keeps those that were late."""
 
-    def __init__(self, topics: Topics) -> None:
+    def __init__(self, topics: Topics, checkpoint: Checkpoint) -> None:
         self.topics = topics
+        self.checkpoint = checkpoint
         self.counts: dict[str, Counter[str]] = defaultdict(Counter)
         self.last_batches: dict[str, int] = {}
         self.published: Any = None
@@ -107,14 +108,14 @@ class Reporter:
                 counts[FIRST_TOPIC]["lost"] += lost
 
         is_due = counts or ends != self.published or time.monotonic() > self.published_at + RENEWAL_SECONDS
-        if is_due and publish_offsets(self.topics.spark, self.topics.options, ends, partial(add_counts, counts), is_once):
+        if is_due and publish_offsets(self.topics.spark, self.topics.options, ends, partial(add_counts, counts), is_once, self.checkpoint.report()):
             self.published, self.published_at = ends, time.monotonic()
             counts.clear()
 
 
 class StreamQuery:
     def __init__(self, spark: SparkSession, topics: Topics, checkpoint: Checkpoint) -> None:
-        self.spark, self.topics, self.checkpoint, self.reporter = spark, topics, checkpoint, Reporter(topics)
+        self.spark, self.topics, self.checkpoint, self.reporter = spark, topics, checkpoint, Reporter(topics, checkpoint)
 
     @property
     def directory(self) -> str:
@@ -218,7 +219,7 @@ def run(args: argparse.Namespace) -> None:
     zones.setDefault(zones.getTimeZone("UTC"))
     topics = Topics(spark, kafka_options(args.brokers))
     try:
-        (TableQuery if STEP["mode"] == "table" else StreamQuery)(spark, topics, Checkpoint(spark, args.checkpoint)).run(args.once)
+        (TableQuery if STEP["mode"] == "table" else StreamQuery)(spark, topics, topics.open_checkpoint(args.checkpoint)).run(args.once)
     finally:
         topics.admin.close()
         spark.stop()

@@ -27,6 +27,7 @@ class Checkpoint:
     def __init__(self, spark: SparkSession, url: str) -> None:
         self.base, self.hadoop = url.rstrip("/"), spark._jvm.org.apache.hadoop.fs
         self.files = self.path("").getFileSystem(spark._jsparkSession.sessionState().newHadoopConf())
+        self.location: str = self.files.makeQualified(self.path("")).toString()
         self.version = max((int(name) for name in self.names("job") if name.isdigit()), default=0)
         self.state: dict[str, Any] = {}
         if self.version:
@@ -54,10 +55,16 @@ class Checkpoint:
         file = self.files.create(self.path("job/new"), True)
         file.write(bytearray(json.dumps(self.state).encode()))
         file.close()
-        if not self.files.rename(self.path("job/new"), self.path(f"job/{self.version + 1}")):
+
+        is_newest = not self.version or self.files.exists(self.path(f"job/{self.version}"))
+        if not is_newest or not self.files.rename(self.path("job/new"), self.path(f"job/{self.version + 1}")):
             raise SystemExit(f"{NAME}: the checkpoint cannot be written; does another job use it?")
         self.remove(f"job/{self.version}")
         self.version += 1
+
+    def report(self) -> dict[str, Any]:
+        """Returns what kafka-topics and copy-diff read of the job."""
+        return {"checkpoint": self.location, "request": self.state.get("request", 0)}
 
 
 class Topics:
@@ -96,19 +103,44 @@ class Topics:
         except Py4JJavaError:
             return None
         requests = (json.loads(offset.metadata()) for offset in offsets.values() if offset)
-        return next((it for it in requests if it["definition"] == STEP["definition"] and it["id"] != checkpoint.state.get("request")), None)
+        own = (it for it in requests if "task" in it and it["definition"] == STEP["definition"])
+        return next((it for it in own if it["id"] != checkpoint.state.get("request")), None)
+
+    def open_checkpoint(self, url: str) -> Checkpoint:
+        """A renamed query continues in the checkpoint of its former name, to which its own then points."""
+        checkpoint = Checkpoint(self.spark, url)
+        request = self.request(checkpoint)
+        if request and request["task"] == "continue":
+            former = Checkpoint(self.spark, request["checkpoint"])
+            if former.location == checkpoint.location:
+                checkpoint.save(owner=NAME)
+            elif former.version and checkpoint.state.keys() <= {"moved_to"}:
+                former.save(owner=NAME)
+                checkpoint.save(moved_to=former.location)
+
+        if "moved_to" in checkpoint.state:
+            checkpoint = Checkpoint(self.spark, checkpoint.state["moved_to"])
+        if (owner := checkpoint.state.get("owner", NAME)) != NAME:
+            raise SystemExit(f"{NAME}: its checkpoint was handed over to {owner}\nhint: end this job, or give its query another name")
+        return checkpoint
 
     def take_request(self, checkpoint: Checkpoint) -> bool:
-        """Starts a new generation of the state, or continues the old one with this definition, if that was asked."""
+        """Notes in the checkpoint what was asked, so that the next round does it. Returns whether that accepts this definition."""
         if not (request := self.request(checkpoint)):
             return False
-        rebuild = {} if request["keeps_state"] else {"generation": f'-{request["id"]}', "is_rebuilding": True, "tables": {}}
-        checkpoint.save(request=request["id"], definition=STEP["definition"], **rebuild)
+
+        task = request["task"]
+        changes = {
+            "rebuild": {"definition": STEP["definition"], "generation": f'-{request["id"]}', "is_rebuilding": True, "tables": {}},
+            "adopt": {"definition": STEP["definition"]},
+            "republish": {"is_rebuilding": True, "inputs": None},
+        }
+        checkpoint.save(request=request["id"], **changes.get(task, {}))
         # Its offset would count as lag.
         self.admin.deleteConsumerGroups([self.request_group])
-        if rebuild:
+        if task == "rebuild":
             print(f"{NAME}: computing all results again; the earlier ones stay until then", file=sys.stderr)
-        return True
+        return task in ("rebuild", "adopt")
 
     def stream(self, topic: str) -> DataStreamReader:
         reader = self.spark.readStream.format("kafka").options(**self.options, subscribe=topic, startingOffsets="earliest")

@@ -286,7 +286,8 @@ class TableQuery:
             else:
                 self.compute()
                 self.publish()
-                if publish_offsets(self.spark, self.topics.options, self.ends, partial(add_counts, self.counts), is_once):
+                self.remove_unused()
+                if publish_offsets(self.spark, self.topics.options, self.ends, partial(add_counts, self.counts), is_once, self.checkpoint.report()):
                     self.counts.clear()
             if is_once:
                 return

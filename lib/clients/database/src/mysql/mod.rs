@@ -2,6 +2,7 @@
 
 mod alter;
 mod capture;
+mod collations;
 mod compression;
 mod connection;
 mod definition;
@@ -22,6 +23,8 @@ mod transactions;
 mod value;
 
 pub(crate) use capture::Binlog;
+pub(crate) use collations::collations;
+pub(crate) use connection::Connection;
 pub(crate) use table::{Reader, relations};
 pub(crate) use transactions::watch_transactions;
 

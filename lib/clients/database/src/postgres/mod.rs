@@ -1,6 +1,7 @@
 //! The PostgreSQL backend.
 
 mod capture;
+mod collations;
 mod connect;
 mod connection;
 mod deferred_key;
@@ -23,6 +24,7 @@ mod transactions;
 pub(crate) mod value;
 
 pub(crate) use capture::SlotLog;
+pub(crate) use collations::collations;
 pub(crate) use connection::Connection;
 pub use connection::{quote_identifier, quote_literal};
 pub use load::{Column, CopyIn, Session, Target, ValueType};

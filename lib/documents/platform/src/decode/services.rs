@@ -220,7 +220,7 @@ fn mail_address(field: &Field) -> Option<String> {
     checked_text(field, is_address, "one address, such as oncall@shop.lan")
 }
 
-pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
+pub(super) fn decode_logging(field: &Field, has_audit_log: bool) -> Option<Logging> {
     let mut keys = field.mapping()?;
     let logging = Logging {
         kind: keys
@@ -236,7 +236,7 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
             Field::boolean,
         ),
         masks: keys.optional_or("masks", Vec::new(), |f| f.list(line)),
-        audit: keys.optional_or("audit", false, Field::boolean),
+        audit: keys.optional_or("audit", has_audit_log && defaults::ships_audit_log(), Field::boolean),
         dashboards: keys.optional("dashboards", line),
     };
     keys.finish();

@@ -141,6 +141,13 @@ impl TimeFormat {
 #[derive(Clone, Debug)]
 pub struct LocalZone(TimeZone);
 
+impl LocalZone {
+    /// Parses a file of the tz database, such as /etc/localtime.
+    pub fn from_tzif(rules: &[u8]) -> Option<Self> {
+        TimeZone::tzif("local", rules).ok().map(Self)
+    }
+}
+
 impl FromStr for LocalZone {
     type Err = &'static str;
 

@@ -78,6 +78,9 @@ pub(super) trait Backend: Send + Sync {
     /// an error they may have been applied all the same, if a response was lost.
     fn commit(&self, name: &str, base: &Version, updates: &[Update]) -> Result<Option<Version>>;
 
+    /// Drops a table, but not its data files.
+    fn remove(&self, name: &str, version: &Version) -> Result<()>;
+
     /// Lets readers find a version that a killed writer committed.
     fn repair(&self, _version: &Version) -> Result<()> {
         Ok(())

@@ -26,6 +26,8 @@ pub(super) struct Transaction {
     pub(super) removed: HashSet<String>,
     /// Whether the table's rows stay the same.
     pub(super) is_rewrite: bool,
+    /// Whether all manifests are written again, so that none keeps the entry of a removed file.
+    pub(super) renews_manifests: bool,
     /// Changes to the schema, the partition spec or the properties.
     pub(super) updates: Vec<Update>,
     /// The state of the new snapshot.
@@ -121,7 +123,7 @@ impl Table {
         };
         let mut entries: Vec<_> = transaction.added.iter().map(new_entry).collect();
         let (mut manifests, rewritten) =
-            self.carry_over(&metadata, &transaction.removed, snapshot_id, &mut entries)?;
+            self.carry_over(&metadata, transaction, snapshot_id, &mut entries)?;
         snapshot.summary = summary(&entries, transaction.is_rewrite, parent);
         snapshot.summary.insert(HEADER_KEY.to_owned(), "1".to_owned());
         snapshot.summary.extend(transaction.summary.clone());
@@ -153,10 +155,11 @@ impl Table {
     fn carry_over(
         &self,
         metadata: &TableMetadata,
-        removed: &HashSet<String>,
+        transaction: &Transaction,
         snapshot_id: i64,
         entries: &mut Vec<ManifestEntry>,
     ) -> Result<(Vec<ManifestFile>, Vec<String>)> {
+        let removed = &transaction.removed;
         let mut current = self.current_manifests()?;
         current.retain(|manifest| manifest.live_file_count() != Some(0));
         let is_small = |manifest: &ManifestFile| manifest.live_file_count() < Some(FULL_MANIFEST_FILES);
@@ -165,8 +168,7 @@ impl Table {
         let is_removed = |entry: &ManifestEntry| removed.contains(&entry.file.file_path);
         let (mut reused, mut rewritten) = (Vec::new(), Vec::new());
         for manifest in current {
-            let is_merged = should_merge
-                && is_small(&manifest)
+            let is_merged = (transaction.renews_manifests || should_merge && is_small(&manifest))
                 && partition_types(metadata, manifest.partition_spec_id).is_ok();
             let has_removed_file =
                 !removed.is_empty() && self.live_entries(&manifest)?.iter().any(is_removed);

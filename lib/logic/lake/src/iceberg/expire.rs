@@ -13,7 +13,7 @@ use super::{Result, Table, deleted_keys, unsupported};
 
 /// The age at which a file that no snapshot names is taken for the remains of a killed run. A younger one may
 /// belong to a commit in progress, unless another commit has taken its sequence number.
-const ORPHAN_AGE_MS: i64 = 3 * 24 * 3_600_000;
+pub(super) const ORPHAN_AGE_MS: i64 = 3 * 24 * 3_600_000;
 
 /// The default of `write.target-file-size-bytes`.
 const DEFAULT_FILE_BYTES: u64 = 512 << 20;
@@ -37,6 +37,16 @@ impl Table {
     /// Fails if the table forbids it, or a manifest cannot be read. Files are removed only after all retained
     /// snapshots have been read.
     pub fn expire(&mut self, max_age_ms: Option<i64>, now_ms: i64) -> Result<Expiration> {
+        self.expire_with_orphans(max_age_ms, now_ms, now_ms - ORPHAN_AGE_MS)
+    }
+
+    /// Like [`Self::expire`]. No commit will name a file that was created before `orphans_before_ms`.
+    pub(super) fn expire_with_orphans(
+        &mut self,
+        max_age_ms: Option<i64>,
+        now_ms: i64,
+        orphans_before_ms: i64,
+    ) -> Result<Expiration> {
         if self
             .metadata()
             .properties
@@ -81,7 +91,7 @@ impl Table {
         // Unique names are compared without their directory, which a symbolic link may spell differently.
         let known: HashSet<_> = seen.iter().map(String::as_str).chain(versions).map(last_part).collect();
         let is_settled = |name: &FileName| {
-            name.created_at_ms < now_ms - ORPHAN_AGE_MS
+            name.created_at_ms < orphans_before_ms
                 || name.sequence_number.is_some_and(|number| number <= self.metadata().last_sequence_number)
         };
         let mut unknown_files = 0;
@@ -104,7 +114,7 @@ impl Table {
     }
 
     /// Returns the directories that hold the table's files, none of which is inside another.
-    fn directories(&self) -> Result<Vec<String>> {
+    pub(super) fn directories(&self) -> Result<Vec<String>> {
         let metadata = self.metadata();
         let location = format!("{}/", metadata.location.trim_end_matches('/'));
         let all = [location, metadata.data_directory(), metadata.metadata_directory()];
@@ -115,7 +125,7 @@ impl Table {
     }
 
     /// Whether a file is this table's metadata. Earlier releases wrote the table's UUID as its second key.
-    fn is_own_metadata(&self, uri: &str, bytes: u64) -> bool {
+    pub(super) fn is_own_metadata(&self, uri: &str, bytes: u64) -> bool {
         let start = format!(r#"{{"format-version":2,"table-uuid":"{}""#, self.metadata().table_uuid);
         let length = bytes.min(start.len() as u64);
         uri.ends_with(".metadata.json")

@@ -4,7 +4,7 @@ use iceberg_spec::{Field, Literal};
 
 use super::data_reader::DataReader;
 use super::primitive::write_json;
-use super::{Result, Table, column_type, corrupt};
+use super::{Result, ScanFile, Table, column_type, corrupt};
 use crate::ColumnType;
 use crate::cell::Cell;
 
@@ -30,7 +30,16 @@ impl Table {
     ///
     /// # Errors
     /// Fails if a file cannot be read.
-    pub fn for_each_row(&self, range: Option<&RowRange>, mut on_row: impl FnMut(&[u8])) -> Result<()> {
+    pub fn for_each_row(&self, range: Option<&RowRange>, on_row: impl FnMut(&[u8])) -> Result<()> {
+        self.for_each_row_in(self.scan()?, range, on_row)
+    }
+
+    pub(super) fn for_each_row_in(
+        &self,
+        files: Vec<ScanFile>,
+        range: Option<&RowRange>,
+        mut on_row: impl FnMut(&[u8]),
+    ) -> Result<()> {
         let (fields, mut row) = (self.readable_schema()?.fields, Vec::new());
         let index = range.and_then(|range| fields.iter().position(|field| field.name == range.column));
         let [after, until] =
@@ -39,7 +48,7 @@ impl Table {
             after.as_ref().is_some_and(|after| upper <= after)
                 || until.as_ref().is_some_and(|until| lower > until)
         };
-        for scan in self.scan()? {
+        for scan in files {
             let bounds_of = |field: &Field| {
                 let [lower, upper] = [&scan.file.lower_bounds, &scan.file.upper_bounds]
                     .map(|bounds| Literal::from_bytes(bounds.get(&field.id)?, &field.field_type));

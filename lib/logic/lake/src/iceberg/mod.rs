@@ -23,6 +23,7 @@ mod data_reader;
 mod data_writer;
 mod deleted_keys;
 mod deletes;
+mod erasure;
 mod evolution;
 mod expire;
 mod file_io;

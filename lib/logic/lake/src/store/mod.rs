@@ -170,6 +170,25 @@ impl Store {
         Ok(files)
     }
 
+    /// Deletes all files, if one of them starts with one of the `proofs`. Returns whether it has.
+    ///
+    /// # Errors
+    /// Fails if the files cannot be listed or deleted.
+    pub fn clear_if_it_has(&self, proofs: &[&str]) -> Result<bool> {
+        let mut names: Vec<_> = self.list_data_files()?.into_iter().map(|(name, _)| name).collect();
+        let is_proof = |name: &String| proofs.iter().any(|proof| name.starts_with(proof));
+        if !names.iter().any(is_proof) {
+            return Ok(false);
+        }
+
+        // After an interruption, the proof must still be there.
+        names.sort_by_key(is_proof);
+        for name in names {
+            self.remove(&name)?;
+        }
+        Ok(true)
+    }
+
     /// Reads the last `length` bytes of a file whose size is `file_size`.
     pub(crate) fn read_tail(&self, name: &str, file_size: u64, length: u64) -> Result<Vec<u8>> {
         let offset = file_size.saturating_sub(length);

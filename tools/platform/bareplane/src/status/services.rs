@@ -293,8 +293,8 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
     };
     if let Some(age) = survey.age(host, "rejected").filter(|age| *age < LOSS_REPORT_TIME) {
         add(
-            Status::Warn,
-            "rejected",
+            if age <= MAX_AGE { Status::Fail } else { Status::Warn },
+            alarms::LOSS.check,
             format!(
                 "the log server has rejected events, last {} ago; they are beside the spool",
                 coarse(age)

@@ -87,6 +87,11 @@ impl Relay<'_, '_> {
             self.output
                 .save_offsets(self.partitions.iter().map(Partition::position).collect(), &self.identity)?;
         }
+        if self.job.progress_group.is_some()
+            && let Err(error) = self.consumer.commit(&offsets)
+        {
+            cli::warn(format!("publishing the progress: {error}"));
+        }
         self.record_commit();
         Ok(())
     }

@@ -153,6 +153,15 @@ impl Backend for Directory {
         self.write_version(name, Some(base), metadata)
     }
 
+    fn remove(&self, name: &str, version: &Version) -> Result<()> {
+        let location = &version.metadata.location;
+        self.io.remove(&hint_uri(location))?;
+        for number in self.version_numbers(location)? {
+            self.io.remove(&self.metadata_uri(name, number))?;
+        }
+        Ok(())
+    }
+
     fn repair(&self, version: &Version) -> Result<()> {
         let (location, number) = (&version.metadata.location, number_of(version));
         // A higher number is right if another writer has committed meanwhile.

@@ -134,6 +134,10 @@ impl Backend for Glue {
         self.call("CreateTable", &request, ALREADY_EXISTS).map(drop)
     }
 
+    fn remove(&self, name: &str, _version: &Version) -> Result<()> {
+        self.call("DeleteTable", &json!({"DatabaseName": self.database, "Name": name}), NOT_FOUND).map(drop)
+    }
+
     fn commit(&self, name: &str, base: &Version, updates: &[Update]) -> Result<Option<Version>> {
         if !base.token["VersionId"].is_string() {
             return Err(

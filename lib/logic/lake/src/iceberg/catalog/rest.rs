@@ -164,6 +164,10 @@ impl Backend for Rest {
         })
     }
 
+    fn remove(&self, name: &str, _version: &Version) -> Result<()> {
+        self.session.delete(&self.table_path(name))
+    }
+
     fn commit(&self, name: &str, base: &Version, updates: &[Update]) -> Result<Option<Version>> {
         let request = json!({
             "identifier": {"namespace": self.namespace, "name": name},

@@ -133,6 +133,11 @@ impl Session {
         self.send(&Request::post_json(&format!("{}/{path}", self.base_url), body.to_string()), token, 409)
     }
 
+    pub(super) fn delete(&self, path: &str) -> Result<()> {
+        let request = Request::new("DELETE", &format!("{}/{path}", self.base_url));
+        self.options.retry.clone().run(|| self.send(&request, None, 404)).map(drop)
+    }
+
     /// Sends a request with `token`, or else the login. Returns `None` if the response has `expected_status`.
     fn send(&self, request: &Request, token: Option<&str>, expected_status: u16) -> Result<Option<Value>> {
         let headers =
@@ -156,6 +161,9 @@ impl Session {
     fn exchange(&self, request: &Request) -> http_client::Result<Value> {
         let response = self.client.send(request, Instant::now() + self.options.request_timeout)?;
         let (status, retry_after) = (response.status(), response.retry_after());
+        if status == 204 {
+            return Ok(Value::Null);
+        }
         if (200..300).contains(&status) {
             return response.json(MAX_METADATA_BYTES);
         }

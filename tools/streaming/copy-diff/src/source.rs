@@ -1,45 +1,34 @@
-//! Reads the rows of a source table and of its copies.
+//! Reads the rows of a source table.
 
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use capture_stream::{TableState, copy_name, warehouse_column};
+use capture_stream::TableState;
 use cleaner::{TableCleaner, cleaned_columns};
 use cli::{Context, Error};
-use database::{Batch, ReadOptions, Reader, Url, WaitPolicy};
-use database_options::UrlText;
-use lake::iceberg::{Catalog, RowRange};
-use lake_options::{Access, Location};
-use pipeline::{SecretRef, Sink, TableRules};
+use copies::{Login, OnRow};
+use database::{Batch, ReadOptions, Reader};
+use pipeline::{SecretRef, TableRules};
 use process::StopSignal;
 use streaming_records::{KeyBound, KeyRange, Relation, SourceColumns};
-
-use crate::compare::OnRow;
 
 /// The interval at which a long read looks for a migration that waits for it.
 const BLOCKING_CHECK_INTERVAL: Duration = Duration::from_millis(750);
 
 pub(crate) struct Database {
-    url: Url,
-    password: Option<String>,
-    wait_policy: WaitPolicy,
+    login: Login,
     /// The time for which queries were open.
     pub(crate) busy_time: Cell<Duration>,
 }
 
 impl Database {
     pub(crate) fn new(url: &str, password: Option<&SecretRef>, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        Ok(Self {
-            url: UrlText::read(url)?.parse()?,
-            password: password.map(cli::read_secret).transpose()?,
-            wait_policy: WaitPolicy::until_stop(stop),
-            busy_time: Cell::default(),
-        })
+        Ok(Self { login: Login::new(url, password, stop)?, busy_time: Cell::default() })
     }
 
     fn context(&self) -> String {
-        format!("reading {}", self.url)
+        self.login.context()
     }
 
     fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
@@ -50,8 +39,10 @@ impl Database {
     }
 
     pub(crate) fn relations(&self) -> cli::Result<Vec<Relation>> {
-        self.timed(|| database::relations(&self.url, self.password.as_deref(), &self.wait_policy))
-            .context(self.context())
+        self.timed(|| {
+            database::relations(&self.login.url, self.login.password.as_deref(), &self.login.wait_policy)
+        })
+        .context(self.context())
     }
 
     fn options(&self, table: &str, columns: &[String]) -> ReadOptions {
@@ -59,13 +50,13 @@ impl Database {
             table: table.to_owned(),
             columns: columns.to_vec(),
             needs_all_rows: true,
-            wait_policy: self.wait_policy.clone(),
+            wait_policy: self.login.wait_policy.clone(),
             ..ReadOptions::default()
         }
     }
 
     fn open(&self, options: ReadOptions) -> cli::Result<Reader> {
-        Reader::open(&self.url, self.password.as_deref(), options).context(self.context())
+        Reader::open(&self.login.url, self.login.password.as_deref(), options).context(self.context())
     }
 
     fn read(
@@ -135,7 +126,7 @@ impl<'a> SourceTable<'a> {
         let whole =
             KeyRange::whole(&self.cleaned_columns).filter(|range| self.rules.keeps_unchanged(&range.column));
         let Some(rest) = whole.map(|whole| KeyRange { after, ..whole }) else { return Ok(None) };
-        let Database { url, password, .. } = self.database;
+        let Login { url, password, .. } = &self.database.login;
         let options = self.database.options(self.name, &[]);
         self.database
             .timed(|| database::first_rows_of(&rest, rows, url, password.as_deref(), &options))
@@ -144,53 +135,5 @@ impl<'a> SourceTable<'a> {
 
     pub(crate) fn read(&self, range: Option<&KeyRange>, on_row: OnRow) -> cli::Result<()> {
         self.database.timed(|| self.database.read(self.name, &self.rules, range.cloned(), on_row))
-    }
-}
-
-pub(crate) enum Copy {
-    Lake(Catalog),
-    /// A warehouse, and the start of its tables' names.
-    Warehouse(Box<Database>, String),
-}
-
-impl Copy {
-    pub(crate) fn open(sink: &Sink, access: &Access) -> cli::Result<Self> {
-        if let Sink::Warehouse(warehouse) = sink {
-            let prefix = warehouse.schema.as_ref().map_or_default(|schema| format!("{schema}."));
-            return Ok(Self::Warehouse(
-                Box::new(Database::new(&warehouse.url, warehouse.password.as_ref(), access.stop)?),
-                prefix,
-            ));
-        }
-        if let Sink::Lake(lake) = sink {
-            return Ok(Self::Lake(access.open_catalog(&Location::of_step(lake)?)?));
-        }
-        Err(Error::invalid(sink.name(), "only lakes and warehouses can be compared"))
-    }
-
-    pub(crate) fn read(&self, topic: &str, range: Option<&KeyRange>, on_row: OnRow) -> cli::Result<()> {
-        let (name, context) = (copy_name(topic), "reading the lake");
-        match self {
-            Self::Warehouse(database, prefix) => {
-                let range =
-                    range.map(|range| KeyRange { column: warehouse_column(&range.column), ..range.clone() });
-                database.read(&format!("{prefix}{name}"), &TableRules::default(), range, on_row)
-            }
-            Self::Lake(catalog) => {
-                let table = catalog
-                    .table(&name)
-                    .context(context)?
-                    .ok_or_else(|| Error::invalid(context, format!("there is no table {name}")))?;
-                let to_text = |bound: &KeyBound| match bound {
-                    KeyBound::Int(number) => number.to_string(),
-                    KeyBound::Uuid(text) => text.clone(),
-                };
-                let range = range.map(|KeyRange { column, after, until }| RowRange {
-                    column,
-                    bounds: [after, until].map(|bound| bound.as_ref().map(to_text)),
-                });
-                table.for_each_row(range.as_ref(), on_row).context(context)
-            }
-        }
     }
 }
