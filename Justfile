@@ -117,6 +117,10 @@ bench-stream-cdc *args:
 bench-stream-database *args:
     tests/bench/stream-database {{args}}
 
+# Measure what a round of a query costs, for one and ten million rows
+bench-stream-rounds *args:
+    tests/bench/stream-rounds {{args}}
+
 # Measure what a capture costs its database
 bench-stream-source *args:
     tests/bench/stream-source {{args}}

@@ -52,13 +52,16 @@ queries:
     lookups: {customers: {database: shop, table: customers}, past: {lake: tables, table: customers}}
     sql: SELECT id FROM clicks
     to: totals
+    key: [id]
 sinks:
   - {kind: lake, name: files, from: [joined], url: "s3://lake/files", roll: {size: 1GiB, age: 1h}, expire_rows: 90d, reject: true}
   - {kind: lake, name: tables, capture: live, url: "s3://lake/tables", format: iceberg, catalog: glue, namespace: shop, retain: 7d}
   - {kind: warehouse, name: copy, capture: live, url: "postgres://app@copy/shop", schema: shop}
+  - {kind: warehouse, name: reports, results: [totals], url: "postgres://app@copy/shop"}
   - {kind: warehouse, name: load, from: files, topic: joined, url: "redshift://app@c/shop", table: pairs, on_empty: refill}
   - {kind: nosql, name: cache, from: [joined], store: redis, url: "redis://cache", table: pairs, pk: id, sk: at, newer_by: at}
 spark: {version: 4.0.1, offline: true, ui: false, continuous: true, checkpoints: "s3a://lake/checkpoints"}
 workloads: {totals: {executors: 2}}
-page: {url: "s3://lake/rest.html", charts: [{title: Pairs, sql: SELECT n FROM joined, plot: bar, lake: files}]}
+page: {url: "s3://lake/rest.html", charts: [{title: Pairs, sql: SELECT n FROM joined, plot: bar, lake: files}, {title: Models, sql: TABLE best, warehouse: copy}]}
+dbt: {project: /srv/dbt, warehouse: copy, schema: marts, image: "registry.lan/dbt:1"}
 watch: {lag_max: 100, age_max: 5m, slot_max: 1GiB, freshness: 1h, lost_max: 0}

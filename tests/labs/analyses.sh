@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The servers and the tables of docs/analyses.md, and the comparison of its stores with SQL on those tables.
+# The servers and the tables of docs/nifi.md, and the comparison of its stores with SQL on those tables.
 #
 #   analyses_up [ADDRESS]   starts the databases and NiFi, and writes the guide's document; ADDRESS is that of PostgreSQL
 #   change_rows             inserts, edits and deletes rows, drawn from RANDOM
@@ -30,7 +30,7 @@ analyses_up() {
 
 # The lab's NiFi has no login. Its tables have rows that the rules reject on purpose, so those only warn.
 write_guide_document() {
-  eval "$(guide_step analyses 1)"
+  eval "$(guide_step nifi 1)"
   [ "$(wc -l <pipeline.yaml)" -le 50 ] || fail "the document has more than 50 lines"
   sed -i "s|^\(nifi: .*\), user: .*|\1, drivers: $NIFI_DRIVERS}|" pipeline.yaml
   eval "$PLAIN_BROKERS"

@@ -100,6 +100,7 @@ END
   install /dev/stdin "$WORK/spark-client" <<END
 #!/bin/sh
 while [ "\${1%.py}" = "\$1" ]; do shift; done
+exec 9>$WORK/client.lock && flock 9
 echo "\$@" >$WORK/requests
 status=\$(timeout 600 cat $WORK/statuses)
 cut -c1-600 $WORK/job.log | head -n 30 >&2

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Steps 1 and 2 of docs/analyses.md with real Airflow, NiFi and Spark: from the document to the page, and an edit of a running
+# Steps 1 and 2 of docs/nifi.md with real Airflow, NiFi and Spark: from the document to the page, and an edit of a running
 # query. Commands: kafka-topics, dag-render, nifi-flow, spark-render, lake-sink, warehouse-load, kafka-lag, lake-query.
 # Weight: all
 # Needs: root, need_analyses, need_airflow
@@ -17,8 +17,8 @@ airflow_home "$WORK/airflow"
 AIRFLOW__CORE__PARALLELISM=6 airflow_serve "$WORK/airflow"
 
 write_guide_document
-[ "$(guide_step analyses 2 | wc -l)" -le 5 ] || fail "the guide has more than five commands"
-expect 0 bash -ec "$(guide_step analyses 2)"
+[ "$(guide_step nifi 2 | wc -l)" -le 5 ] || fail "the guide has more than five commands"
+expect 0 bash -ec "$(guide_step nifi 2)"
 eventually 600 stores_equal_sql revenue methods pages shortages
 # The lab's orders and views have rows that their rules reject. Nothing else is wrong.
 findings() { sed -n 's|^<article.*<em>\(.*\)</em> \(.*\)</h3>|\1 \2|p' shop.html | xargs; }
@@ -31,6 +31,6 @@ eventually 300 page_is_whole
 proved "four commands lead from the document to four results in both stores, and to their page"
 
 change_rows && sed -i 's/sum(amount) AS total/max(amount) AS total, count(*) AS n/' pipeline.yaml
-expect 0 bash -ec "$(guide_step analyses 2)"
+expect 0 bash -ec "$(guide_step nifi 2)"
 eventually 600 stores_equal_sql revenue methods pages shortages
 proved "the jobs follow edited rows and edited SQL"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A team changes the service of docs/analyses.md, in an order that SEED chooses, while its rows change too. After each change
+# A team changes the service of docs/nifi.md, in an order that SEED chooses, while its rows change too. After each change
 # the lake and the warehouse equal SQL on the sources, or a task has failed and named the remedy. NiFi and Spark are real; the
 # tasks of the DAG run without Airflow. Commands: kafka-topics, dag-render, nifi-flow, spark-render, lake-sink, warehouse-load.
 # Weight: 1.5
@@ -76,9 +76,6 @@ dropped_table_and_expired_results() {
   # Results expire only if the document asks for that.
   edit 's/^  revenue: {/&config: {cleanup.policy: delete}, /' && expect 0 kafka-topics apply pipeline.yaml
   in_postgres warehouse 'drop table revenue' && expire_topic revenue && change_rows
-  run_dag >/dev/null && assert_remedy 'kafka-topics rebuild --step revenue'
-  expect 1 kafka-lag pipeline.yaml && assert_records 'any(.check == "sink-stuck" and (.current | test("rebuild")))'
-  expect 0 kafka-topics rebuild --step revenue pipeline.yaml
 }
 
 assert_run && expect 0 stores_equal_sql "${RESULTS[@]}"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Steps 3 and 5 of docs/analyses.md: Airflow runs the service in pods of the guide's image, one query
+# Step 3 of docs/nifi.md and step 5 of docs/analyses.md: Airflow runs the service in pods of the guide's image, one query
 # with an executor. After an edit, it replaces the pods of the jobs. Commands: dag-render, spark-render, nifi-flow, lake-query.
 # Weight: all
 # Needs: root, need_cluster_hosts, need_stream_site, need_analyses, need_seaweedfs, need_airflow, need_spark_jars s3
@@ -35,7 +35,7 @@ kubectl config view --raw -o json | jq --arg token "$(kubectl -n airflow create 
 airflow_home "$WORK/airflow"
 PATH=/usr/bin KUBECONFIG=$WORK/worker.conf AIRFLOW__CORE__PARALLELISM=6 airflow_serve "$WORK/airflow"
 
-expect 0 bash -ec "$(guide_step analyses 3)"
+expect 0 bash -ec "$(guide_step nifi 3)"
 eventually 900 stores_equal_sql revenue methods pages shortages
 [ "$(shop get pods -l spark-role=executor --field-selector status.phase=Running -o name | wc -l)" = 1 ] || fail "the query has no executor"
 page_is_whole() {
@@ -46,6 +46,6 @@ eventually 400 page_is_whole
 proved "the service runs in pods, and its page is in the bucket"
 
 change_rows && sed -i 's/count(\*) AS visits/count(*) + 1 AS visits/' pipeline.yaml
-expect 0 bash -ec "$(guide_step analyses 3)"
+expect 0 bash -ec "$(guide_step nifi 3)"
 eventually 900 stores_equal_sql revenue methods pages shortages
 proved "the jobs follow edited rows and edited SQL"

@@ -102,5 +102,5 @@ expect 0 kafka-topics apply pipeline.yaml "${targets[@]}"
 [[ $(pg 'SELECT count(*) FROM pg_replication_slots') = 0 && -z $(warehouse "SELECT to_regclass('users')") && -z $(find lake/users -type f) ]] ||
   fail "something of the steps is left"
 expect 0 kafka-topics plan pipeline.yaml
-assert_records 'all(.check != "left-over")'
+[ ! -s "$OUT" ] || fail "the plan still has findings"
 proved "the slot, the topics and the copies of removed steps go by their names"

@@ -85,11 +85,7 @@ impl Warehouse {
     /// Fails if the warehouse is unavailable.
     pub fn vacuum(&self, topic: &str) -> cli::Result<()> {
         let table = self.quoted(&self.table_name(topic));
-        self.login
-            .session()?
-            .execute(&format!("VACUUM (ANALYZE) {table}"))
-            .map(drop)
-            .context(format!("vacuuming {table}"))
+        self.login.session()?.vacuum(&table).context(format!("vacuuming {table}"))
     }
 
     pub(crate) fn drop_table(&self, pipeline: &str, topic: &str) -> cli::Result<()> {

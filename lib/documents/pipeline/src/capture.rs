@@ -157,6 +157,9 @@ fn has_masks(rules: &[Rule]) -> bool {
 }
 
 impl Capture {
+    /// The size limit of a message in its topics.
+    pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
+
     /// Whether `tables` may select a table, as far as the document alone shows it.
     pub fn may_include(&self, table: &str) -> bool {
         let (excluded, included): (Vec<_>, Vec<_>) =
@@ -169,11 +172,22 @@ impl Capture {
             && !excluded.iter().any(|entry| Syntax::StarOnly.matches(&entry[1..], table))
     }
 
+    /// Returns the settings with which the topics of its tables are created.
+    pub fn topic_config(&self) -> BTreeMap<String, String> {
+        let mut config = self.config.clone();
+        config.entry("cleanup.policy".to_owned()).or_insert_with(|| "delete".to_owned());
+        config.entry("max.message.bytes".to_owned()).or_insert_with(|| Self::MAX_MESSAGE_BYTES.to_string());
+        config
+    }
+
+    /// Returns the table that a topic would be for.
+    pub fn table_of<'a>(&self, topic: &'a str) -> Option<&'a str> {
+        topic.strip_prefix(self.prefix.as_deref().unwrap_or_default())
+    }
+
     /// Whether it writes a topic, for a table that it names.
-    pub(crate) fn names_table_of(&self, topic: &str) -> bool {
-        let Some(table) = topic.strip_prefix(self.prefix.as_deref().unwrap_or_default()) else {
-            return false;
-        };
+    fn names_table_of(&self, topic: &str) -> bool {
+        let Some(table) = self.table_of(topic) else { return false };
         let is_named = self.tables.iter().chain(self.rules.keys()).any(|entry| entry == table);
         is_named && self.may_include(table)
     }
@@ -215,6 +229,23 @@ impl Pipeline {
     /// Finds a capture by its name.
     pub fn capture(&self, name: &str) -> Option<&Capture> {
         self.captures.iter().find(|capture| capture.name == name)
+    }
+
+    /// Returns the index of the capture that writes a topic which has no other writer. A pattern also matches the topics
+    /// of other programs, so it counts only if a query reads the topic as a table.
+    pub(crate) fn capture_index(&self, topic: &str) -> Option<usize> {
+        if let Some(index) = self.captures.iter().position(|capture| capture.names_table_of(topic)) {
+            return Some(index);
+        }
+
+        let mut inputs = self.queries.iter().flat_map(|query| query.from.values());
+        if !inputs.any(|input| input.topic == topic && !input.is_described()) {
+            return None;
+        }
+        let selects =
+            |capture: &Capture| capture.table_of(topic).is_some_and(|table| capture.may_include(table));
+        let candidates = self.captures.iter().enumerate().filter(|(_, capture)| selects(capture));
+        candidates.max_by_key(|(_, capture)| capture.prefix.as_ref().map(String::len)).map(|(index, _)| index)
     }
 
     /// Returns the sources that db-capture runs, each with the capture of its one table.
@@ -319,6 +350,7 @@ impl Pipeline {
                     );
                     for (key, is_set) in [
                         ("from", !warehouse.from.is_empty()),
+                        ("results", !warehouse.results.is_empty()),
                         ("table", !warehouse.table.is_empty()),
                         ("key", !warehouse.key.is_empty()),
                         ("topic", warehouse.topic.is_some()),

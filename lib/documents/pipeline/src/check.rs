@@ -10,6 +10,8 @@ use crate::model::{Mode, Pipeline, Sink, SourceEngine, ValueFormat, Warehouse};
 use crate::step::Step;
 use crate::validators::{canonical_scheme, why_no_log};
 
+const MAX_NAME_BYTES: usize = 63;
+
 /// Validates a decoded pipeline. The YAML tree provides the line and column of each problem.
 struct Validator<'a> {
     pipeline: &'a Pipeline,
@@ -37,7 +39,9 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_queries_and_transforms();
     }
     if problems.is_empty() {
-        for (path, reason) in [pipeline.warehouse_problems(), pipeline.page_problems()].concat() {
+        for (path, reason) in
+            [pipeline.warehouse_problems(), pipeline.page_problems(), pipeline.dbt_problems()].concat()
+        {
             validator.report(path, reason);
         }
         for Conflict { path, message, hint } in pipeline.graph().conflicts() {
@@ -59,6 +63,9 @@ impl Validator<'_> {
         let mut paths_by_name: HashMap<&str, String> = HashMap::new();
         for Step { path, name, .. } in self.pipeline.steps().into_iter().filter(|step| !step.name.is_empty())
         {
+            if name.len() > MAX_NAME_BYTES {
+                self.report(format!("{path}.name"), format!("the implied name {name} is too long"));
+            }
             match paths_by_name.get(name.as_str()) {
                 Some(first) => self.report(format!("{path}.name"), format!("{first} is also named {name}")),
                 None => drop(paths_by_name.insert(name, path)),
@@ -90,7 +97,12 @@ impl Validator<'_> {
         let lakes = self.pipeline.sinks.iter().filter(|sink| is_lake(sink)).map(Sink::name).collect();
         for (n, sink) in self.pipeline.sinks.iter().enumerate() {
             match sink {
-                Sink::Warehouse(warehouse) if warehouse.capture.is_some() => {}
+                _ if sink.has_no_input() => self.report(format!("sinks[{n}].from"), "missing"),
+                Sink::Warehouse(warehouse) if warehouse.from.is_empty() => {
+                    for (m, topic) in warehouse.results.iter().enumerate() {
+                        self.check_defined(format!("sinks[{n}].results[{m}]"), "topic", topic, &topics);
+                    }
+                }
                 Sink::Warehouse(warehouse) => {
                     self.check_defined(format!("sinks[{n}].from"), "lake", &warehouse.from, &lakes);
                     self.check_warehouse_topic(n, warehouse);

@@ -16,7 +16,7 @@ use crate::model::{
     TableFormat, TimeUnit, Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
-use crate::{capture, clean, cron, defaults, page, query, transform, validators, workload};
+use crate::{capture, clean, cron, dbt, defaults, page, query, transform, validators, workload};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -58,6 +58,7 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
         transforms: keys.optional_or("transforms", Vec::new(), |f| f.list(|f| Some(transform::decode(f)))),
         queries: keys.optional_or("queries", Vec::new(), |f| f.list(|f| Some(query::decode(f)))),
         sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(decode_sink(f)))),
+        dbt: keys.optional("dbt", dbt::decode),
         schedule: keys.optional("schedule", decode_schedule),
         watch: keys.optional_or("watch", Watch::default(), decode_watch),
         page: keys.optional("page", page::decode),
@@ -73,7 +74,7 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
     Some(pipeline)
 }
 
-/// Decodes a key that only a document or a sink with a capture may omit.
+/// Decodes a key that only a document with a capture may omit.
 fn required_unless<T: Default>(
     has_capture: bool,
     keys: &mut MappingReader,
@@ -430,9 +431,7 @@ fn decode_lake(mut keys: MappingReader) -> Lake {
     let capture = keys.optional("capture", validators::label);
     let lake = Lake {
         name: keys.required("name", validators::label).unwrap_or_default(),
-        from: required_unless(capture.is_some(), &mut keys, "from", |f| {
-            validators::non_empty_list(f, validators::topic)
-        }),
+        from: keys.optional_or("from", Vec::new(), |f| validators::non_empty_list(f, validators::topic)),
         url: keys.required("url", |f| validators::url(f, &["s3", "file"])).unwrap_or_default(),
         partition: keys.optional_or("partition", Vec::new(), decode_partitions),
         roll: keys.optional_or("roll", Roll::default(), decode_roll),
@@ -495,7 +494,9 @@ fn decode_warehouse(mut keys: MappingReader) -> Warehouse {
     let capture = keys.optional("capture", validators::label);
     let warehouse = Warehouse {
         name: keys.required("name", validators::label).unwrap_or_default(),
-        from: required_unless(capture.is_some(), &mut keys, "from", validators::label),
+        from: keys.optional_or("from", String::new(), validators::label),
+        results: keys
+            .optional_or("results", Vec::new(), |f| validators::non_empty_list(f, validators::topic)),
         topic: keys.optional("topic", validators::topic),
         url: keys.required("url", |f| validators::url(f, &WAREHOUSE_SCHEMES)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),

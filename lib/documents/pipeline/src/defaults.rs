@@ -58,3 +58,7 @@ pub(crate) fn verify_load_percent() -> u32 {
 pub(crate) fn verify_interval() -> Span {
     Span::from_millis(3_600_000)
 }
+
+pub(crate) fn dbt_schema() -> String {
+    "models".to_owned()
+}

@@ -171,6 +171,11 @@ impl<'a> Graph<'a> {
         query.from.values().any(|input| self.is_table(input))
     }
 
+    /// Whether a query reads a topic.
+    pub fn is_queried(self, topic: &str) -> bool {
+        self.readers(topic).iter().any(|reader| matches!(reader.kind, StepKind::Query(_)))
+    }
+
     /// Whether a query takes the columns of a topic from its messages.
     pub fn needs_column_headers(self, topic: &str) -> bool {
         self.readers(topic).iter().any(|reader| match reader.kind {

@@ -68,6 +68,9 @@ impl Pipeline {
                 topics.insert(self.state_topic(step), self.state_topic_settings(step));
             }
         }
+        if self.dbt.is_some() {
+            topics.insert(self.dbt_topic(), Topic { partitions: 1, ..Topic::default() });
+        }
         for (name, topic) in &self.topics {
             topics.insert(name.clone(), self.with_default_config(name, topic));
         }

@@ -12,6 +12,7 @@ mod check;
 pub mod clean;
 mod conflicts;
 mod cron;
+mod dbt;
 mod decode;
 mod defaults;
 mod engines;
@@ -19,6 +20,7 @@ mod expressions;
 mod field_path;
 mod graph;
 mod implicit_topics;
+mod implied;
 mod model;
 mod page;
 mod query;
@@ -26,6 +28,7 @@ mod row_change;
 #[cfg(feature = "schema")]
 mod schema;
 mod secret_files;
+mod sql;
 mod step;
 mod switches;
 mod topic_step;
@@ -36,6 +39,7 @@ mod zone;
 
 pub use capture::{Capture, CaptureMode, NewTables, TableRules, Verify};
 pub use conflicts::Conflict;
+pub use dbt::Dbt;
 pub use engines::{Unsupported, is_nifi_identifier};
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use graph::{Graph, Storage, TopicKind};
@@ -66,6 +70,7 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     let problems = yaml::Problems::default();
     let mut pipeline = decode::decode_pipeline(&yaml::Field::root(&tree, &problems));
     if let Some(pipeline) = &mut pipeline {
+        pipeline.add_implied();
         pipeline.edges = graph::Edges::new(pipeline);
         check::check(pipeline, &tree, &problems);
     }

@@ -12,6 +12,7 @@ pub use self::sinks::{
 };
 use crate::capture::Capture;
 use crate::clean::Rule;
+use crate::dbt::Dbt;
 use crate::defaults;
 use crate::expressions::{Aggregate, SecretRef};
 use crate::graph::Edges;
@@ -57,6 +58,9 @@ pub struct Pipeline {
     /// The steps that store the rows of topics.
     #[serde(default)]
     pub sinks: Vec<Sink>,
+    /// The dbt project that is built after the copies; absent for none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub dbt: Option<Dbt>,
     /// The schedule of runs; null if the pipeline runs continuously.
     pub schedule: Option<Schedule>,
     /// The alert thresholds for consumer lag and freshness.
@@ -80,6 +84,15 @@ pub struct Pipeline {
     /// The graph of the steps and topics.
     #[serde(skip)]
     pub(crate) edges: Edges,
+}
+
+impl Pipeline {
+    /// Returns the longest time that may pass between two scheduled runs.
+    pub fn max_pause(&self) -> Span {
+        let interval = self.schedule.as_ref().and_then(|schedule| schedule.every);
+        let two_runs = interval.map(|interval| Span::from_millis(interval.ms.saturating_mul(2)));
+        self.watch.freshness.or(two_runs).unwrap_or(Span::from_millis(25 * 3_600_000))
+    }
 }
 
 /// A source database.

@@ -4,7 +4,7 @@ use serde::Serialize;
 use yaml::Field;
 
 use crate::engines::Unsupported;
-use crate::model::{Lake, Pipeline, Sink};
+use crate::model::{Lake, Pipeline, Warehouse};
 use crate::validators;
 
 /// A page that each run of the pipeline refreshes.
@@ -19,19 +19,22 @@ pub struct Page {
     pub charts: Vec<Chart>,
 }
 
-/// A chart of the rows of a query on a lake.
+/// A chart of the rows of a query on a lake or a warehouse.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Chart {
     /// The heading.
     pub title: String,
-    /// The query, in the dialect of lake-query.
+    /// The query, in the dialect of lake-query or of the warehouse.
     pub sql: String,
     /// The type of chart; null for a table.
     pub plot: Option<ChartStyle>,
-    /// The name of the lake; null if the pipeline has only one.
+    /// The name of the lake; null if all lakes have the same place.
     pub lake: Option<String>,
+    /// The name of a warehouse in `PostgreSQL`, instead of `lake`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warehouse: Option<String>,
 }
 
 /// A type of chart.
@@ -74,32 +77,48 @@ fn decode_chart(field: &Field) -> Option<Chart> {
         sql: keys.required("sql", Field::text).unwrap_or_default(),
         plot: keys.optional("plot", |f| f.one_of(&styles)),
         lake: keys.optional("lake", validators::label),
+        warehouse: keys.optional("warehouse", validators::label),
     };
     keys.finish();
+    if chart.lake.is_some() && chart.warehouse.is_some() {
+        field.report("give either lake or warehouse");
+    }
     Some(chart)
 }
 
 impl Pipeline {
     /// Returns the lake that a chart queries.
     pub fn chart_lake(&self, chart: &Chart) -> Option<&Lake> {
-        let lakes: Vec<_> =
-            self.sinks.iter().filter(|sink| matches!(sink, Sink::Lake(_))).map(Sink::name).collect();
-        match (&chart.lake, &lakes[..]) {
-            (Some(name), _) => self.lake(name),
-            (None, [only]) => self.lake(only),
-            (None, _) => None,
+        if chart.warehouse.is_some() {
+            return None;
         }
+        if let Some(name) = &chart.lake {
+            return self.lake(name);
+        }
+
+        let mut lakes = self.sinks.iter().filter_map(|sink| self.lake(sink.name()));
+        let first = lakes.next()?;
+        if lakes.all(|lake| lake.has_place_of(first)) { Some(first) } else { None }
     }
 
     pub(crate) fn page_problems(&self) -> Vec<Unsupported> {
-        let charts = self.page.iter().flat_map(|page| &page.charts).enumerate();
-        let problem = |(index, chart): (usize, &Chart)| {
-            let reason = match &chart.lake {
-                Some(name) => format!("no lake `{name}`"),
-                None => "missing: the pipeline does not have exactly one lake".to_owned(),
-            };
-            (format!("page.charts[{index}].lake"), reason)
-        };
-        charts.filter(|(_, chart)| self.chart_lake(chart).is_none()).map(problem).collect()
+        let mut problems = Vec::new();
+        for (index, chart) in self.page.iter().flat_map(|page| &page.charts).enumerate() {
+            if let Some(name) = &chart.warehouse {
+                if self.warehouse(name).is_none_or(Warehouse::is_redshift) {
+                    problems.push((
+                        format!("page.charts[{index}].warehouse"),
+                        format!("no warehouse `{name}` in PostgreSQL"),
+                    ));
+                }
+            } else if self.chart_lake(chart).is_none() {
+                let reason = match &chart.lake {
+                    Some(name) => format!("no lake `{name}`"),
+                    None => "missing: the pipeline does not have exactly one lake".to_owned(),
+                };
+                problems.push((format!("page.charts[{index}].lake"), reason));
+            }
+        }
+        problems
     }
 }

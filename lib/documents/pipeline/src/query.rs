@@ -12,7 +12,7 @@ use yaml::Field;
 use crate::decode::{decode_named_entries, decode_time_unit};
 use crate::engines::Unsupported;
 use crate::model::{Lake, Pipeline, TimeUnit};
-use crate::validators;
+use crate::{sql, validators};
 
 /// A step that runs a SQL query over topics, in Spark Structured Streaming.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -21,7 +21,8 @@ use crate::validators;
 pub struct Query {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The input topics, by their table names in the query.
+    /// The input topics, by their table names in the query; absent for the tables that `sql` names.
+    #[serde(default)]
     pub from: BTreeMap<String, QueryInput>,
     /// The tables of lakes and databases, by their names in the query.
     #[serde(default)]
@@ -31,8 +32,12 @@ pub struct Query {
     /// The point at which results are written.
     #[serde(default)]
     pub emit: QueryEmit,
-    /// The output topic.
+    /// The output topic; absent if it has the step's name.
+    #[serde(default)]
     pub to: String,
+    /// The columns that identify a result; absent for the `key` of the topic.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key: Vec<String>,
 }
 
 /// A topic as a table.
@@ -118,9 +123,6 @@ static COUNTING_FUNCTION: LazyLock<Regex> =
     LazyLock::new(|| regex(r"(?i)\b(sum|try_sum|count|count_if|avg|mean) \("));
 static STATEFUL_WORD: LazyLock<Regex> =
     LazyLock::new(|| regex(r"(?i)\b(group by|distinct|limit)\b|\b(min|max) \("));
-static SQL_TOKEN: LazyLock<Regex> = LazyLock::new(|| {
-    regex(r#"(?s)--[^\n]*|/\*.*?\*/|('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\w+|[^\s;])"#)
-});
 
 #[expect(clippy::expect_used, reason = "the patterns are constants")]
 pub(crate) fn regex(pattern: &str) -> Regex {
@@ -144,8 +146,7 @@ impl QueryInput {
 impl Query {
     /// Returns the SQL without its comments and its layout.
     fn normalized_sql(&self) -> String {
-        let tokens = SQL_TOKEN.captures_iter(&self.sql).filter_map(|token| Some(token.get(1)?.as_str()));
-        tokens.collect::<Vec<_>>().join(" ")
+        sql::tokens(&self.sql).join(" ")
     }
 
     fn counts_rows(&self) -> bool {
@@ -211,16 +212,32 @@ pub(crate) fn decode_spark(field: &Field) -> Option<Spark> {
 pub(crate) fn decode(field: &Field) -> Query {
     let Some(mut keys) = field.mapping() else { return Query::default() };
     let emit_choices = [("final", QueryEmit::Final), ("update", QueryEmit::Update)];
+    let name = keys.required("name", validators::label).unwrap_or_default();
+    let from = keys.optional("from", |f| decode_tables(f, decode_input));
+    let lookups = keys.optional_or("lookups", BTreeMap::new(), |f| decode_tables(f, |_, f| decode_lookup(f)));
+    let sql = keys.required("sql", Field::text).unwrap_or_default();
     let query = Query {
-        name: keys.required("name", validators::label).unwrap_or_default(),
-        from: keys.required("from", |f| decode_tables(f, decode_input)).unwrap_or_default(),
-        lookups: keys.optional_or("lookups", BTreeMap::new(), |f| decode_tables(f, |_, f| decode_lookup(f))),
-        sql: keys.required("sql", Field::text).unwrap_or_default(),
+        name,
+        from: from.unwrap_or_else(|| named_inputs(&sql, &lookups)),
+        lookups,
+        sql,
         emit: keys.optional_or("emit", QueryEmit::default(), |f| f.one_of(&emit_choices)),
-        to: keys.required("to", validators::topic).unwrap_or_default(),
+        to: keys.optional_or("to", String::new(), validators::topic),
+        key: keys.optional_or("key", Vec::new(), validators::names),
     };
     keys.finish();
     query
+}
+
+/// Returns an input for each table that the SQL names, from the topic of that name.
+fn named_inputs(sql: &str, lookups: &BTreeMap<String, Lookup>) -> BTreeMap<String, QueryInput> {
+    let mut inputs = BTreeMap::new();
+    for name in sql::table_names(sql) {
+        if !lookups.keys().any(|lookup| lookup.eq_ignore_ascii_case(&name)) {
+            inputs.insert(name.clone(), QueryInput { topic: name, ..QueryInput::default() });
+        }
+    }
+    inputs
 }
 
 fn decode_tables<T>(
@@ -323,6 +340,9 @@ impl Pipeline {
             |key: &str, reason: &str| problems.push((format!("queries[{index}].{key}"), reason.to_owned()));
         if query.from.is_empty() {
             report("from", "a query needs at least one topic");
+        }
+        if !query.key.is_empty() && self.topics.get(&query.to).is_some_and(|topic| topic.key != query.key) {
+            report("key", "its topic has another `key`; leave one out");
         }
         if query.emit == QueryEmit::Update
             && self.topics.get(&query.to).is_some_and(|topic| topic.key.is_empty())

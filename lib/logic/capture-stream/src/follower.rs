@@ -1,6 +1,7 @@
 //! The loop of a sink: reads the topics of all tables, and reports to the state topic.
 
 mod copies;
+mod cut;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,8 @@ use pipeline::Sink;
 use process::StopSignal;
 
 pub use self::copies::{Change, Copies, CopyState, Rejected};
+use self::cut::Cut;
+pub(crate) use self::cut::FRESHNESS_INTERVAL;
 use self::table::{KeepRejects, Table};
 use crate::{
     CopyStatus, Entry, HEARTBEAT_INTERVAL, Heartbeat, Marks, Observer, Position, Problem, SinkState,
@@ -60,6 +63,9 @@ pub fn follow<C: Copies>(
             uncommitted: stream.connection.cluster_uncommitted().context(CONTEXT)?,
             copies: &mut copies,
             topics: BTreeMap::new(),
+            cut: None,
+            is_in_group: false,
+            marked_at: None,
             needs_consumer: true,
             received_at: Instant::now(),
             reported_at: Instant::now(),
@@ -126,6 +132,12 @@ struct Follower<'a> {
     uncommitted: Cluster,
     copies: &'a mut dyn Copies,
     topics: BTreeMap<String, Topic>,
+    /// The cut whose changes have not all arrived yet.
+    cut: Option<Cut>,
+    /// Whether the copies have changes that readers do not see yet.
+    is_in_group: bool,
+    /// The time at which the copies' freshness was last noted.
+    marked_at: Option<Instant>,
     needs_consumer: bool,
     received_at: Instant,
     reported_at: Instant,
@@ -151,8 +163,8 @@ impl Follower<'_> {
         self.publish_offsets(&consumer);
         while !stop.is_requested() && (!is_bounded || self.has_goals()) {
             self.read(&consumer)?;
-            if is_due(&mut committed_at, commit_interval) {
-                self.commit_changes()?;
+            if is_due(&mut committed_at, commit_interval) || self.cut.is_some() {
+                self.commit_changes(false)?;
             }
             if self.has_goals() && is_due(&mut self.received_at, STALL_TIMEOUT) {
                 if is_bounded {
@@ -185,7 +197,7 @@ impl Follower<'_> {
         if stop.is_requested() {
             return Err(Error::unavailable(CONTEXT, stop.reason()));
         }
-        self.commit_changes()?;
+        self.commit_changes(true)?;
         self.publish_offsets(&consumer);
         self.report(true)
     }
@@ -232,6 +244,10 @@ impl Follower<'_> {
     }
 
     fn open_table(&mut self, name: &str) -> fault::Result<()> {
+        // Its error would end the whole group. It is retried later.
+        if self.is_in_group {
+            return Ok(());
+        }
         match (self.copies.state(name), self.topics.get_mut(name)) {
             (Err(error), _) => return self.stop_table(name, error),
             (Ok(stored), Some(topic)) if topic.table.as_ref().is_none_or(|table| table.stored != stored) => {
@@ -359,8 +375,12 @@ impl Follower<'_> {
                 .topics
                 .iter()
                 .max_by_key(|(_, topic)| topic.pending_bytes())
-                .map(|(name, _)| name.clone());
-            self.with_table(&largest.unwrap_or_default(), Table::flush)?;
+                .map_or_default(|(name, _)| name.clone());
+            if self.copies.has_groups() && self.tables_with_changes().contains(&largest) {
+                self.write_early(&largest)?;
+            } else {
+                self.with_table(&largest, Table::flush)?;
+            }
         }
         Ok(())
     }
@@ -390,25 +410,35 @@ impl Follower<'_> {
         result.or_else(|error| self.stop_table(name, error))
     }
 
-    fn commit_changes(&mut self) -> fault::Result<()> {
+    fn tables_with_changes(&self) -> Vec<String> {
         let is_waiting = |table: &Table| table.pending_bytes > 0 && !table.is_in_snapshot;
-        let names: Vec<_> = self
-            .topics
-            .iter()
-            .filter(|(_, topic)| topic.table.as_ref().is_some_and(is_waiting))
-            .map(|(name, _)| name.clone())
-            .collect();
-        for name in names {
+        let waiting = self.topics.iter().filter(|(_, topic)| topic.table.as_ref().is_some_and(is_waiting));
+        waiting.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn commit_changes(&mut self, is_last: bool) -> fault::Result<()> {
+        if self.copies.has_groups() {
+            return self.commit_cut(is_last);
+        }
+        for name in self.tables_with_changes() {
             self.with_table(&name, Table::flush)?;
-            if self.reported_at.elapsed() >= 2 * HEARTBEAT_INTERVAL {
-                self.report(false)?;
-            }
+            self.keep_alive()?;
+        }
+        Ok(())
+    }
+
+    fn keep_alive(&mut self) -> fault::Result<()> {
+        if self.reported_at.elapsed() >= 2 * HEARTBEAT_INTERVAL {
+            self.report(false)?;
         }
         Ok(())
     }
 
     /// Shows the lag in the sink's group. No run resumes from these offsets, so a failure is not fatal.
     fn publish_offsets(&self, consumer: &Consumer) {
+        if self.is_in_group {
+            return;
+        }
         let offset = |(name, topic): (&String, &Topic)| {
             let offset = topic
                 .table
@@ -426,8 +456,12 @@ impl Follower<'_> {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn report(&mut self, is_finished: bool) -> fault::Result<()> {
         self.topics.values_mut().for_each(|topic| topic.is_at_eof |= is_finished);
-        let copies: BTreeMap<_, _> =
-            self.topics.iter_mut().map(|(name, topic)| (name.clone(), topic.current_status())).collect();
+        let mut copies = BTreeMap::new();
+        for (name, topic) in &mut self.topics {
+            // The comparison must not expect rows that it cannot see yet.
+            let status = if self.is_in_group { topic.status.clone() } else { topic.current_status() };
+            copies.insert(name.clone(), status);
+        }
         for (name, _) in copies.iter().filter(|(_, copy)| copy.gap.is_some()) {
             self.options.observer.warn(format!(
                 "{name}: messages were deleted before they were read; the source will copy the table again"

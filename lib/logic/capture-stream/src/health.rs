@@ -36,8 +36,6 @@ const MAX_PROOF_AGE_MS: u64 = 7 * 86_400_000;
 const DEFAULT_SLOT_MAX: Size = Size { bytes: 10 << 30 };
 /// The least time without a heartbeat that counts: three of them.
 const MIN_SILENCE_MS: u64 = 30_000;
-/// The longest pause between two scheduled runs, unless the document tells.
-const DEFAULT_PAUSE_MS: u64 = 25 * 3_600_000;
 
 /// Returns the command that copies a table again. `document` is the pipeline's path.
 pub fn resnapshot_command(capture: &Capture, table: &str, document: &str) -> String {
@@ -128,9 +126,7 @@ impl Report<'_> {
 
     fn check_heartbeat(&mut self, step: &str, Heartbeat { at_ms, is_finished }: Heartbeat) {
         let pipeline = self.stream.pipeline;
-        let two_runs =
-            pipeline.schedule.as_ref().and_then(|schedule| Some(schedule.every?.ms.saturating_mul(2)));
-        let pause_ms = pipeline.watch.freshness.map(|span| span.ms).or(two_runs).unwrap_or(DEFAULT_PAUSE_MS);
+        let pause_ms = pipeline.max_pause().ms;
         let failure = self.state.failures.get(step).filter(|(failed_at_ms, _)| *failed_at_ms > at_ms);
         let max_ms =
             self.stream.patience_ms().max(if is_finished && failure.is_none() { pause_ms } else { 0 });

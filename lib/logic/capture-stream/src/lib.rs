@@ -13,6 +13,7 @@
 //! proves a copy, with the hashes of a [`Digester`]. A [`ResultFollower`] drives the same [`Copies`] from the results of queries.
 
 mod comparison;
+mod dbt_build;
 mod digest;
 mod follower;
 mod former;
@@ -26,12 +27,13 @@ mod stream;
 mod table_state;
 
 pub use comparison::{Comparison, Pass, Suspects, Verdict, VerifierState};
+pub use dbt_build::{DbtBuild, DbtProblem};
 pub use digest::Digester;
 pub use follower::{Change, Copies, CopyState, FollowOptions, Rejected, follow};
 pub use former::{FormerStep, find_left_over_slots, left_over_steps, remove_command};
 pub use health::resnapshot_command;
 pub use observer::{Count, Observer};
-pub use results::ResultFollower;
+pub use results::{ExpectedResults, ResultFollower, spark_report};
 pub use selection::{Decision, Selection};
 pub use state::{
     CopyStatus, Entry, Heartbeat, HiddenTable, Problem, SinkState, SourceState, State, StateReader,

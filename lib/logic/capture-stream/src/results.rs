@@ -4,22 +4,25 @@
 //! and the table is replaced once these have arrived. Until then, readers have the earlier ones.
 
 mod batch;
+mod expected;
+mod reader;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use fault::{Context, Error};
-use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, TopicPartition};
+use kafka::{Cluster, CommittedOffset, Connection, Consumer, Isolation, TopicPartition};
 use message::change::{Op, RowChange};
-use pipeline::{Pipeline, Sink};
+use pipeline::{Pipeline, Sink, Step};
 use process::StopSignal;
-use streaming_records::SourceColumns;
+use streaming_records::{SourceColumns, StepReport};
 
-use self::batch::{Batch, Origin};
+use self::batch::Batch;
+pub use self::expected::ExpectedResults;
+use self::reader::Reader;
+use crate::follower::FRESHNESS_INTERVAL;
 use crate::{Change, Copies, CopyState, HEARTBEAT_INTERVAL, Observer, Position, Rejected};
 
-/// The size at which changes are committed. The first results of a generation are committed together.
-const MAX_BATCH_BYTES: usize = 64 << 20;
 const MAX_PROBLEM_BYTES: usize = 600;
 const MIN_PAUSE: Duration = Duration::from_secs(2);
 
@@ -55,9 +58,17 @@ impl ResultFollower<'_> {
             Consumer::assigned(self.connection, Some(&group), Isolation::Committed, &Offsets::new())
                 .context("connecting to Kafka")?;
         let (mut problems, mut row_count) = (BTreeMap::new(), 0);
+        let mut marked_at = None::<Instant>;
         loop {
             let mut failure = None;
+            let is_mark_due =
+                copies.has_groups() && marked_at.is_none_or(|time| time.elapsed() >= FRESHNESS_INTERVAL);
+            if is_mark_due {
+                marked_at = Some(Instant::now());
+            }
+
             for topic in self.pipeline.copied_results(self.sink) {
+                let computed_at_ms = if is_mark_due { self.computed_at_ms(topic, &cluster) } else { None };
                 let mut table = Table {
                     follower: self,
                     cluster: &cluster,
@@ -77,7 +88,12 @@ impl ResultFollower<'_> {
                     self.observer.warn(format!("publishing the lag: {error}"));
                 }
                 let is_new = problems.insert(topic, problem.clone()).as_ref() != Some(&problem);
-                let Err(error) = result else { continue };
+                let Err(error) = result else {
+                    copies.mark_fresh(
+                        computed_at_ms.map(|time_ms| (self.table.unwrap_or(topic), time_ms)).as_slice(),
+                    )?;
+                    continue;
+                };
                 copies.abort(self.table.unwrap_or(topic));
                 copies.check_connection()?;
                 let unreported =
@@ -98,6 +114,12 @@ impl ResultFollower<'_> {
         }
     }
 
+    /// Returns the end of the last round of a topic's query, if its group can be read.
+    fn computed_at_ms(&self, topic: &str, cluster: &Cluster) -> Option<u64> {
+        let step = self.pipeline.graph().writers(topic).pop()?;
+        Some(spark_report(self.pipeline, &step, cluster).ok()?.last_commit?.at_ms)
+    }
+
     fn interrupted(&self) -> fault::Result<()> {
         let is_early = self.is_bounded || self.stop.is_timed_out();
         if is_early { Err(Error::unavailable("copying results", self.stop.reason())) } else { Ok(()) }
@@ -107,6 +129,21 @@ impl ResultFollower<'_> {
     fn report(&self, row_count: u64, is_finished: bool) -> fault::Result<()> {
         self.observer.publish(&[("result_sink_in_total", "Results read.", row_count as f64)], is_finished)
     }
+}
+
+/// Returns what the job of a Spark step has last told about itself.
+///
+/// # Errors
+/// Fails if the brokers are unavailable.
+pub fn spark_report(pipeline: &Pipeline, step: &Step, cluster: &Cluster) -> fault::Result<StepReport> {
+    let group = format!("{}.{}.spark", pipeline.name, step.name);
+    let partitions: Vec<_> = step.inputs.iter().map(|topic| TopicPartition::new(topic, 0)).collect();
+    let offsets = match cluster.committed(&group, &partitions) {
+        Err(kafka::Error::NoSuchTopic(_)) => BTreeMap::new(),
+        result => result.context(format!("reading the group {group}"))?,
+    };
+    let reports = offsets.values().map(|offset| StepReport::from_metadata(&offset.metadata));
+    Ok(reports.max_by_key(|report| report.last_commit.map(|commit| commit.at_ms)).unwrap_or_default())
 }
 
 fn publish_offsets(consumer: &Consumer, offsets: &Offsets, problem: Option<&str>) -> kafka::Result<()> {
@@ -173,9 +210,12 @@ impl Table<'_, '_> {
                 .map(|partition| (partition.clone(), next_offset(state, partition)))
                 .collect();
         }
+        let ResultFollower { connection, stop, .. } = self.follower;
+        let reader = Reader { connection, stop, context: &context, may_end_early: !(has_gap && has_table) };
         loop {
             let generation = stored.as_ref().map_or(0, |state| state.position.snapshot);
-            let (batch, offsets) = self.read(&ends, generation, !(has_gap && has_table))?;
+            let (batch, offsets) = reader.read(&self.offsets, &ends, generation)?;
+            *self.row_count += batch.message_count;
             let base = stored.filter(|_| batch.generation == generation);
             if base.is_none()
                 && (batch.generation > 0 && !batch.has_snapshot()
@@ -208,67 +248,6 @@ impl Table<'_, '_> {
             self.copies.commit(name, &state)?;
             (self.offsets, stored) = (offsets, Some(state));
         }
-    }
-
-    /// Reads up to `ends`. With `may_end_early`, a batch of the given generation ends when it is large.
-    fn read(
-        &mut self,
-        ends: &Offsets,
-        generation: u64,
-        may_end_early: bool,
-    ) -> fault::Result<(Batch, Offsets)> {
-        let (mut batch, mut offsets, context) =
-            (Batch::new(generation), self.offsets.clone(), self.context());
-        let mut unread: Offsets =
-            offsets.clone().into_iter().filter(|(partition, offset)| *offset < ends[partition]).collect();
-        if unread.is_empty() {
-            return Ok((batch, offsets));
-        }
-        let ResultFollower { connection, stop, .. } = self.follower;
-        let consumer =
-            Consumer::assigned(connection, None, Isolation::Committed, &unread).context(&context)?;
-        let mut received_at = Instant::now();
-        let mut is_compacted = false;
-        while !(unread.is_empty()
-            || may_end_early && batch.generation == generation && batch.bytes >= MAX_BATCH_BYTES)
-        {
-            let (partition, next_offset) =
-                match consumer.poll(Duration::from_millis(100)).context(&context)? {
-                    _ if stop.is_requested() => return Err(Error::unavailable(context, stop.reason())),
-                    // Other partitions may lack what was written with it.
-                    Event::Message(message)
-                        if message.offset()
-                            >= ends[&TopicPartition::new(self.topic, message.partition())] =>
-                    {
-                        (TopicPartition::new(self.topic, message.partition()), message.offset())
-                    }
-                    Event::Message(message) => {
-                        let origin = Origin {
-                            partition: message.partition(),
-                            time_ms: message.time_ms().unwrap_or_default(),
-                        };
-                        batch.push(origin, (message.key(), message.value()), message.headers());
-                        *self.row_count += 1;
-                        let partition = TopicPartition::new(self.topic, message.partition());
-                        is_compacted |= message.offset() > offsets[&partition];
-                        (partition, message.offset() + 1)
-                    }
-                    Event::PartitionEof(partition, offset) => (partition, offset),
-                    _ if received_at.elapsed() > connection.request_timeout() => {
-                        return Err(consumer.explain(kafka::Error::Timeout)).context(context);
-                    }
-                    _ => continue,
-                };
-            let end = ends[&partition];
-            if next_offset >= end {
-                unread.remove(&partition);
-            }
-            offsets.insert(partition, next_offset.min(end));
-            received_at = Instant::now();
-        }
-
-        batch.is_compacted = is_compacted;
-        Ok((batch, offsets))
     }
 
     /// Applies a batch to the table with the state `base`, or else replaces its rows.

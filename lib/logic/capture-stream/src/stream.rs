@@ -17,7 +17,7 @@ use crate::{Entry, Problem, State, StateReader, now_ms, state};
 /// The interval at which an idle step shows that it is alive.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// The size limit of a message in the topics that are created here.
-pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
+pub const MAX_MESSAGE_BYTES: usize = Capture::MAX_MESSAGE_BYTES;
 /// The size above which a reject record goes without its row, to fit any topic.
 const MAX_REJECT_BYTES: usize = 900_000;
 
@@ -166,10 +166,7 @@ impl<'a> Stream<'a> {
 
     /// Creates the topic of a table or of its rejects, unless it exists.
     pub fn create_table_topic(&self, topic: &str) -> fault::Result<()> {
-        let defaults =
-            [("cleanup.policy", "delete".to_owned()), ("max.message.bytes", MAX_MESSAGE_BYTES.to_string())];
-        let defaults = defaults.into_iter().map(|(name, value)| (name.to_owned(), value));
-        self.create_topic(topic, defaults.chain(self.capture.config.clone()).collect())
+        self.create_topic(topic, self.capture.topic_config())
     }
 
     fn create_topic(&self, name: &str, config: BTreeMap<String, String>) -> fault::Result<()> {

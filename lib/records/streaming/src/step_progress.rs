@@ -122,6 +122,8 @@ pub struct JobReport {
     pub compared_at_ms: Option<u64>,
     /// The number of results that this comparison has found wrong.
     pub wrong_results: u64,
+    /// The sum of the end offsets of its topic, as the job has left it.
+    pub output_end: Option<i64>,
 }
 
 impl StepReport {

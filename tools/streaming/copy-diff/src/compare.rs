@@ -1,6 +1,6 @@
 //! Compares two sets of rows: by their totals, and then key by key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 
 use capture_stream::Digester;
@@ -35,6 +35,59 @@ impl fmt::Display for Total {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} rows, checksum {:016x}", self.rows, self.checksum)
     }
+}
+
+/// The rows of one side, by their keys.
+#[derive(Default)]
+pub(crate) struct Rows {
+    total: Total,
+    by_key: BTreeMap<String, Total>,
+}
+
+impl Rows {
+    pub(crate) fn add(&mut self, (key, hash): (String, u64)) {
+        self.total.add(hash);
+        self.by_key.entry(key).or_default().add(hash);
+    }
+
+    /// Compares these rows with a `copy` of them, apart from the `changing` keys.
+    pub(crate) fn compare(&self, copy: &Self, changing: &HashSet<String>) -> Outcome {
+        let keys: BTreeSet<_> = self.by_key.keys().chain(copy.by_key.keys()).collect();
+        let differs =
+            |key: &&String| self.by_key.get(*key) != copy.by_key.get(*key) && !changing.contains(*key);
+        let wrong: Vec<_> = keys.into_iter().filter(differs).collect();
+
+        let mut parts = vec![copy.total.to_string()];
+        parts.extend(name_keys(&wrong, &self.by_key, &copy.by_key));
+        parts.extend(describe_changing(changing.len()));
+        Outcome { is_equal: wrong.is_empty(), source: self.total.to_string(), copy: parts.join("; ") }
+    }
+}
+
+fn name_keys(
+    wrong: &[&String],
+    source: &BTreeMap<String, Total>,
+    copy: &BTreeMap<String, Total>,
+) -> Vec<String> {
+    let mut parts = Vec::new();
+    for (kind, presence) in
+        [("missing", [true, false]), ("surplus", [false, true]), ("different", [true, true])]
+    {
+        let is_of_kind = |key: &&str| [source, copy].map(|side| side.contains_key(*key)) == presence;
+        let keys: Vec<_> = wrong.iter().map(|key| key.as_str()).filter(is_of_kind).collect();
+        if !keys.is_empty() {
+            parts.push(format!(
+                "{} {kind}: {}",
+                keys.len(),
+                keys[..keys.len().min(MAX_NAMED_KEYS)].join(" ")
+            ));
+        }
+    }
+    parts
+}
+
+fn describe_changing(count: usize) -> Option<String> {
+    if count == 0 { None } else { Some(format!("{count} changing, and not compared")) }
 }
 
 /// `pause` lets the copy catch up with the source as it was before.
@@ -75,24 +128,8 @@ pub(crate) fn compare(
         wrong.retain(|key| later.get(*key) == copied.get(*key));
     }
     let mut parts = vec![copy_total.to_string()];
-    for (kind, presence) in
-        [("missing", [true, false]), ("surplus", [false, true]), ("different", [true, true])]
-    {
-        let keys: Vec<_> = wrong
-            .iter()
-            .filter(|key| [&before, &copied].map(|side| side.contains_key(**key)) == presence)
-            .map(|key| key.as_str())
-            .collect();
-        parts.extend(
-            (!keys.is_empty()).then(|| {
-                format!("{} {kind}: {}", keys.len(), keys[..keys.len().min(MAX_NAMED_KEYS)].join(" "))
-            }),
-        );
-    }
-    parts.extend(
-        (suspects.len() > wrong.len())
-            .then(|| format!("{} changing, and not compared", suspects.len() - wrong.len())),
-    );
+    parts.extend(name_keys(&wrong, &before, &copied));
+    parts.extend(describe_changing(suspects.len() - wrong.len()));
     Ok(Outcome { is_equal: wrong.is_empty(), source: source_total.to_string(), copy: parts.join("; ") })
 }
 

@@ -14,7 +14,7 @@
 //!
 //! ```console
 //! $ copy-diff pipeline.yaml || echo "status $?"
-//! copy-diff: reading the pipeline: no such sink copies a capture
+//! copy-diff: reading the pipeline: no such sink copies a capture or a query over tables
 //! hint: bareplane init pipeline --url DATABASE writes a document with one
 //! status 2
 //! ```
@@ -33,6 +33,11 @@
 //! the rows that are still wrong. kafka-lag then names them as `copy-differs`, until a whole comparison finds no difference.
 //! Tables that only snapshots copy are not compared, since they lag by design.
 //!
+//! # Results of queries
+//! For a query over tables, each store is compared with the query's topic, up to the offsets that its step has applied. Both sides
+//! are held in memory. The finding `results-equal` tells whether that topic equals a fresh computation: the job compares them once
+//! a day, and whenever someone else has written to the topic. dag-render(1) adds a daily task `verify.SINK.results`.
+//!
 //! # Values
 //! Numbers and times are compared by their value, and JSON without the order of its keys. A value that a copy cannot
 //! hold equals its substitute: a zero date, or NaN in a decimal, equals null, and a time outside the years 1 to 9999
@@ -44,9 +49,11 @@
 //! database is unavailable: try again.
 
 // `source` reads the rows of a table, and `compare` finds the keys that differ. `follow` compares range by range, through a `Spill`.
+// `results` compares the results of queries.
 
 mod compare;
 mod follow;
+mod results;
 mod source;
 mod spill;
 
@@ -63,6 +70,7 @@ use pipeline::{Sink, Span};
 use process::StopSignal;
 use records::{Finding, Rule, Severity, Status};
 
+use crate::results::Comparer;
 use crate::source::{Database, SourceTable};
 
 #[derive(Parser)]
@@ -70,7 +78,7 @@ struct Args {
     /// Pipeline document
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
-    /// Compare only the copies of this sink or capture
+    /// Compare only the copies of this sink, capture or query
     #[arg(long, value_name = "NAME")]
     step: Option<String>,
     /// Compare only this table; may be repeated
@@ -115,9 +123,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             args.step.as_deref().is_none_or(|step| step == capture || step == sink.name())
         })
     };
-    if !pipeline.sinks.iter().any(|sink| is_selected(&sink)) {
-        return Err(Error::invalid("reading the pipeline", "no such sink copies a capture")
-            .hint("bareplane init pipeline --url DATABASE writes a document with one"));
+    let mut results = results::select(&pipeline, args.step.as_deref());
+    if results.is_empty() && !pipeline.sinks.iter().any(|sink| is_selected(&sink)) {
+        return Err(Error::invalid(
+            "reading the pipeline",
+            "no such sink copies a capture or a query over tables",
+        )
+        .hint("bareplane init pipeline --url DATABASE writes a document with one"));
     }
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
@@ -150,6 +162,21 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.flush()?;
             compared.push(table.clone());
         }
+    }
+
+    results.retain(|(_, topic)| args.table.is_empty() || args.table.contains(topic));
+    if !results.is_empty() {
+        let connection = &args.brokers.connection(pipeline.kafka.as_ref())?;
+        let cluster = &connection.cluster().context("connecting to Kafka")?;
+        let comparer = Comparer {
+            pipeline: &pipeline,
+            path: &args.pipeline.to_string(),
+            connection,
+            cluster,
+            access: &access,
+        };
+        is_equal &= out.emit_findings(comparer.findings(&results)?)? == Answer::Yes;
+        compared.extend(results.iter().map(|(_, topic)| (*topic).clone()));
     }
     match args.table.iter().find(|name| !compared.contains(name)) {
         Some(name) => Err(Error::invalid("reading --table", format!("no capture has a table {name}"))),

@@ -43,7 +43,8 @@
 //! # Nothing lost
 //! A task that fails or is killed continues in its next try, and repeats no row. To write everything to a key-value
 //! store again, remove the task's `.state` file in the `--state` folder. Every pipeline has its health check,
-//! `check.lag`, and every capture with a sink its comparison, `verify.NAME`.
+//! `check.lag`, and every capture with a sink its comparison, `verify.NAME`. Once a day, `verify.SINK.results` compares the
+//! stored results of queries.
 //!
 //! # NiFi
 //! The task `apply.nifi` applies the flow. Each source with `engine: nifi` then has a task that runs it once, and waits
@@ -54,6 +55,10 @@
 //! With `spark.continuous`, each Spark step is a DAG of its own, `PIPELINE.STEP`, in the same file. Once unpaused, it keeps
 //! the job running: in a pod with `--image`, or else on a worker, whose spark-submit may name a cluster. The job starts again
 //! after a failure, and when the DAG's file or the worker's document changes. `check.lag` watches its progress.
+//!
+//! # dbt
+//! With `dbt`, the task `build.dbt` follows the warehouses, and comes before the health check and the page. As a service it runs
+//! again after `schedule.every`, or five minutes. Its worker or its pod needs dbt and the project; `dbt.image` names that image.
 //!
 //! # Maintenance
 //! `compact.NAME` compacts a lake once a day, and expires what `retain` and `expire_rows` allow. It is skipped in later

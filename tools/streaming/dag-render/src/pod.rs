@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::Args;
 use crate::relocate::{CONFIG_DIR, DATA_DIR, References, SECRETS_DIR};
-use crate::steps::{Argv, Step, WorkerPaths, argv};
+use crate::steps::{Argv, DBT_ID, Step, WorkerPaths, argv};
 
 pub(crate) const PATHS: WorkerPaths =
     WorkerPaths { document: "/etc/bareplane/pipeline.yaml", state_dir: "/var/lib/bareplane" };
@@ -48,6 +48,12 @@ impl Site {
             return Err(Error::invalid(
                 format!("reading {}", args.pipeline),
                 "nifi.url: missing: pods have no platform document",
+            ));
+        }
+        if pipeline.dbt.as_ref().is_some_and(|dbt| !dbt.project.starts_with('/')) {
+            return Err(Error::invalid(
+                format!("reading {}", args.pipeline),
+                "dbt.project: a pod needs its absolute path in the image",
             ));
         }
         let directory = if let Input::File(path) = &args.pipeline { path.parent() } else { None };
@@ -216,6 +222,11 @@ impl Site {
             ));
             main["image"] = json!(self.spark_image);
             main["env"] = self.spark_variables(&step.owner).into();
+        }
+        if step.id == DBT_ID
+            && let Some(image) = self.pipeline.dbt.as_ref().and_then(|dbt| dbt.image.as_ref())
+        {
+            main["image"] = json!(image);
         }
         let volumes = self.volumes(step).into_iter().map(|(name, _, mut source)| {
             source["name"] = name.into();

@@ -18,6 +18,7 @@ pub(crate) struct WorkerPaths<'a> {
 const MAX_ID_BYTES: usize = 200;
 
 pub(crate) const PAGE_ID: &str = "refresh.page";
+pub(crate) const DBT_ID: &str = "build.dbt";
 const PAGE_INTERVAL: Span = Span::from_millis(300_000);
 const MINUTE: Span = Span::from_millis(60_000);
 
@@ -110,8 +111,10 @@ impl Planner<'_> {
         steps.extend(self.pipeline.topic_steps().iter().map(|step| self.topic_step(step)));
         steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
         steps.extend(self.pipeline.captures.iter().filter_map(|capture| self.verifier_step(capture)));
+        steps.extend(self.dbt_step());
         steps.push(self.lag_step(&steps));
         steps.extend(self.page_step(&steps));
+        steps.extend(self.result_verifier_steps(&steps));
         for sink in &self.pipeline.sinks {
             if let Sink::Lake(lake) = sink {
                 self.add_maintenance(lake, &mut steps);
@@ -244,6 +247,39 @@ impl Planner<'_> {
             [self.step_command("copy-diff --follow", &capture.name), self.in_dag(argv("--until end", []))];
         let upstream = sinks.iter().map(|sink| sink.name().to_owned()).collect();
         Some(new_step(&capture.verifier_name(), owner.name(), command.concat(), upstream))
+    }
+
+    /// Returns a task for each sink that compares its results with their topics.
+    fn result_verifier_steps(&self, steps: &[Step]) -> Vec<Step> {
+        let mut verifiers = Vec::new();
+        for sink in self.pipeline.sinks.iter().filter(|sink| !self.pipeline.compared_results(sink).is_empty())
+        {
+            let name = sink.name();
+            let upstream =
+                steps.iter().filter(|step| step.owner == name).map(|step| step.id.clone()).collect();
+            let step = new_step(
+                &format!("verify.{name}.results"),
+                name,
+                self.step_command("copy-diff", name),
+                upstream,
+            );
+            verifiers.push(Step { cadence: Cadence::Daily, ..step });
+        }
+        verifiers
+    }
+
+    fn dbt_step(&self) -> Option<Step> {
+        self.pipeline.dbt.as_ref()?;
+        let mut command = self.command("warehouse-load dbt-build");
+        if self.is_continuous {
+            // The health check reports a failed model. A restart would only build it sooner.
+            command = [argv("sh -c", [r#""$0" "$@" || [ $? = 1 ]"#]), command].concat();
+        }
+
+        let upstream =
+            self.pipeline.dbt_warehouses().iter().map(|warehouse| warehouse.name.clone()).collect();
+        let step = new_step(DBT_ID, "", command, upstream);
+        Some(Step { cadence: Cadence::Every(self.pipeline.dbt_interval()), ..step })
     }
 
     /// Returns the task of a source. It gets a volume only to import an earlier state.
@@ -432,7 +468,9 @@ impl Planner<'_> {
             [self.command("kafka-lag"), argv("--for 0s", [])].concat(),
             self.command("lake-query page"),
         ]);
-        let is_stored = |step: &&Step| self.pipeline.sinks.iter().any(|sink| sink.name() == step.owner);
+        let is_stored = |step: &&Step| {
+            step.id == DBT_ID || self.pipeline.sinks.iter().any(|sink| sink.name() == step.owner)
+        };
         let upstream = steps.iter().filter(is_stored).map(|step| step.id.clone()).collect();
         let step = new_step(PAGE_ID, owner, argv("sh -c", [&script]), upstream);
         Some(Step { cadence: Cadence::Every(PAGE_INTERVAL), outlasts_failures: true, ..step })

@@ -111,7 +111,7 @@
 //! the first partition is written, exactly once.
 //!
 //! The values are the `row_change` records of db-extract(1), and the keys are JSON objects. A snapshot starts with a
-//! record `t`. `bareplane.columns` has the types and the key, as `db-extract --describe` prints them, at the start of a
+//! record `t`. `bareplane.columns` has the types and the key, as `db-extract --describe` prints them, and the collations, at the start of a
 //! snapshot and after a new column.
 //!
 //! Each message, also of a source, has the header `bareplane.position`: the step, the ID of the last snapshot, and a
@@ -123,7 +123,7 @@
 //!
 //! # Limits
 //! At most 2000 tables; a further one is stopped. A row of more than 16 MiB is rejected. A transaction of the database must be published within
-//! Kafka's `transaction.timeout.ms`, here 15 minutes. The copies of two tables are not committed at the same moment.
+//! Kafka's `transaction.timeout.ms`, here 15 minutes. A warehouse commits the changes of all tables together; a lake cannot.
 //!
 //! # Exit status
 //! 0 a signal ended the run, or all was published apart from the tables that are named as stopped; 1 `check` has failed; 2

@@ -1,5 +1,6 @@
 //! The database of a capture, with its log if it has one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use capture_stream::{Decision, Selection};
@@ -189,6 +190,14 @@ impl Source {
     pub(crate) fn columns(&self, table: &str, columns: &[String]) -> database::Result<SourceColumns> {
         Ok(database::Reader::open(&self.url, self.password.as_deref(), self.read_options(table, columns))?
             .typed_columns())
+    }
+
+    /// Returns the collations of a table's columns.
+    pub(crate) fn collations(&self, table: &str) -> database::Result<BTreeMap<String, String>> {
+        let tables = [table.to_owned()];
+        let mut by_table =
+            database::collations(&self.url, self.password.as_deref(), &self.wait_policy, &tables)?;
+        Ok(by_table.remove(table).unwrap_or_default())
     }
 
     /// Returns why the log cannot follow these columns of a table, if the capture reads the log.

@@ -57,6 +57,7 @@ impl Captures {
 
         if self.step.is_none() {
             findings.extend(capture_stream::find_left_over_slots(&self.pipeline, connection, &self.path)?);
+            findings.extend(crate::dbt::findings(&self.pipeline, connection)?);
         }
         Ok(findings)
     }

@@ -24,6 +24,8 @@ const LOST: Rule = Rule::new(
     Severity::High,
     "the query's results may lack rows that were late or too large",
 );
+const DIFFERS: Rule = Rule::new("kafka-lag", "results-differ", Severity::High, "the topic had other results than a fresh computation")
+    .fix("they were written again, and the next comparison ends the alarm within an hour; find what else writes to the topic");
 
 /// How many pending rows beyond the limit are counted in a topic. Each check reads them.
 const MAX_COUNTED_EXCESS: u64 = 10_000;
@@ -79,6 +81,17 @@ impl DropCheck<'_> {
                 .collect();
             for (topic, problem) in problems {
                 findings.push(STUCK.finding(&format!("{group}/{topic}"), Status::Fail).with_current(problem));
+            }
+
+            let jobs = measurement.reports_of(group).filter_map(|(_, report)| report.job.as_ref());
+            if let Some(job) = jobs.max_by_key(|job| job.compared_at_ms)
+                && job.wrong_results > 0
+            {
+                findings.push(
+                    DIFFERS
+                        .finding(reader.step.name, Status::Fail)
+                        .with_current(format!("{} results", job.wrong_results)),
+                );
             }
         }
         Ok(findings)

@@ -109,6 +109,7 @@
 // brokers and returns `Lag` records, and `evaluate` compares them with the `Limits`. For a document, `steps` lists
 // the groups, and `captures`, `dropped_rows` and `stalls` return findings.
 mod captures;
+mod dbt;
 mod dropped_rows;
 mod evaluate;
 mod exporter;

@@ -75,6 +75,11 @@ impl<'a> DocumentPlan<'a> {
         self.left_overs.iter().map(|left_over| left_over.to_finding(self.path)).collect()
     }
 
+    /// Whether the applied document has this query, with the same SQL and inputs.
+    pub(crate) fn has_applied(&self, query: &pipeline::Query) -> bool {
+        self.old.as_ref().is_some_and(|old| old.queries.contains(query))
+    }
+
     /// Tells the job of each renamed query where its checkpoint is.
     pub(crate) fn hand_over_checkpoints(
         &self,

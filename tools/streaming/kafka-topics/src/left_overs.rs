@@ -213,9 +213,7 @@ fn has_one_table(sink: &Sink) -> bool {
 
 fn has_same_place(left: &Sink, right: &Sink) -> bool {
     match (left, right) {
-        (Sink::Lake(left), Sink::Lake(right)) => {
-            left.url == right.url && left.catalog == right.catalog && left.namespace == right.namespace
-        }
+        (Sink::Lake(left), Sink::Lake(right)) => left.has_place_of(right),
         (Sink::Warehouse(left), Sink::Warehouse(right)) => {
             left.url == right.url && left.schema == right.schema && left.table == right.table
         }

@@ -116,6 +116,10 @@
 //!
 //! # Queries
 //!
+//! `plan` has Spark analyse each query that is new, edited or has never run (`query-sql`), with the columns and collations that the
+//! databases have now. That needs spark-render(1), and spark-submit on the PATH or in `SPARK_SUBMIT`. Without them, or without
+//! the columns of a table, the finding is a warning that says so.
+//!
 //! The finding `query-change` tells what an edit of a query's SQL, inputs or output means. Over tables it takes effect for
 //! all results, and in a filter for new rows. A query that aggregates or joins streams needs `rebuild`, and fails until then.
 //!
@@ -150,6 +154,7 @@
 // the document and returns `TopicChange`s and `Refusal`s, and `ledger` stores the undo journal and the claims
 // (see `ownership`) in a compacted topic.
 // `document` compares the rest of the document with the `applied` one: its `edits` and its `left_overs`.
+mod analysis;
 mod applied;
 mod captured;
 mod document;
@@ -271,7 +276,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Command::Check { job, step } => Reconciler::open(job)?.check(step.as_deref(), out),
-        Command::Plan { job, may } => Reconciler::open(job)?.plan(*may, out),
+        Command::Plan { job, may } => Reconciler::open(job)?.plan(*may, &catch_signals(job)?, out),
         Command::Apply { job, may, remove, stores } => {
             let reconciler = Reconciler::open(job)?;
             reconciler.apply(*may, remove, &stores.access(&catch_signals(job)?), out)

@@ -8,7 +8,7 @@ use kafka::{Cluster, CommittedOffset, Connection, Consumer, Isolation, TopicPart
 use pipeline::{Pipeline, Query, Step};
 use records::{Finding, Rule, Severity, Status};
 use serde::Serialize;
-use streaming_records::{JobReport, StepReport};
+use streaming_records::JobReport;
 
 use crate::engines::was_written;
 use crate::windows::{Definition, Definitions};
@@ -137,11 +137,7 @@ pub(crate) fn has_request(pipeline: &Pipeline, query: &Query, cluster: &Cluster)
 
 /// Returns what the job of a Spark step has last told about itself.
 pub(crate) fn report(pipeline: &Pipeline, step: &Step, cluster: &Cluster) -> cli::Result<JobReport> {
-    let group = format!("{}.{}.spark", pipeline.name, step.name);
-    let partitions: Vec<_> = step.inputs.iter().map(|topic| TopicPartition::new(topic, 0)).collect();
-    let offsets = cluster.committed(&group, &partitions).context(format!("reading the group {group}"))?;
-    let reports = offsets.values().filter_map(|offset| StepReport::from_metadata(&offset.metadata).job);
-    Ok(reports.max_by_key(|report| report.request).unwrap_or_default())
+    Ok(capture_stream::spark_report(pipeline, step, cluster)?.job.unwrap_or_default())
 }
 
 /// Returns the URL of a Spark step's checkpoint, if its job or the document tells it.

@@ -1,16 +1,19 @@
 //! Runs check, plan, apply and undo against a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use capture_stream::now_ms;
+use capture_stream::{now_ms, spark_report};
 use cli::{Answer, Context, Error, Out, StepReporter};
 use fault::FaultKind;
 use kafka::{Admin, Cluster, Connection, NewTopic};
 use lake_options::Access;
-use pipeline::Pipeline;
+use pipeline::{Pipeline, StepKind};
+use process::StopSignal;
 use records::{Finding, Rule, Severity, Status};
 
+use crate::analysis::Analyst;
 use crate::document::DocumentPlan;
 use crate::ledger::{self, Ledger, Writer};
 use crate::ownership::{self, Claims};
@@ -173,7 +176,12 @@ impl Reconciler {
         Ok(Answer::Yes)
     }
 
-    pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
+    pub(crate) fn plan(
+        &self,
+        permissions: Permissions,
+        stop: &Arc<StopSignal>,
+        out: &mut Out,
+    ) -> cli::Result {
         let ledger = self.read_ledger()?;
         let document = self.plan_document(&ledger)?;
         let (desired_topics, mut state) = self.observe_with_partitioners(&ledger, &document)?;
@@ -191,6 +199,7 @@ impl Reconciler {
         out.emit_findings(document.left_over_findings())?;
 
         let mut failures = engines.refusals;
+        failures.extend(self.analyse_queries(&document, stop)?);
         failures.extend(document.refusals.iter().cloned());
         if plan.changes.is_empty() {
             failures.extend(engines.unrecorded);
@@ -198,6 +207,20 @@ impl Reconciler {
         }
         let is_current = out.emit_findings(failures)? == Answer::Yes;
         Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty() && is_current))
+    }
+
+    fn analyse_queries(&self, document: &DocumentPlan, stop: &Arc<StopSignal>) -> cli::Result<Vec<Finding>> {
+        let mut analyst = Analyst::new(&self.pipeline, stop);
+        let mut findings = Vec::new();
+        for step in self.pipeline.steps() {
+            let StepKind::Query(query) = step.kind else { continue };
+            if !document.has_applied(query)
+                || spark_report(&self.pipeline, &step, &self.cluster)?.last_commit.is_none()
+            {
+                findings.push(analyst.finding(query)?);
+            }
+        }
+        Ok(findings)
     }
 
     /// Applies the document, and then removes the leftovers that have these `targets`.

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Input};
+use database::WaitPolicy;
+use database::load::Session;
+use database_options::UrlText;
 use lake_options::{Access, Location};
 use page::Page;
 use page_records::{ChartKind, PagePart};
-use pipeline::{Chart, ChartStyle, Pipeline, StepKind};
+use pipeline::{Chart, ChartStyle, Lake, Pipeline, StepKind, Warehouse};
 use process::StopSignal;
 use records::Status;
 use serde_json::{Value, json};
@@ -19,6 +22,7 @@ use crate::{engine, print, row};
 
 const MAX_HEALTH_BYTES: u64 = 16 << 20;
 const MAX_CHART_BYTES: usize = 16 << 20;
+const MAX_CHART_ROWS: usize = 200_000;
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
 
 #[derive(clap::Args)]
@@ -148,9 +152,41 @@ fn steps(pipeline: &Pipeline, records: &[Value]) -> cli::Result<Page> {
     )
 }
 
-fn draw(pipeline: &Pipeline, chart: &Chart, access: &Access) -> cli::Result<Page> {
-    let lake =
-        pipeline.chart_lake(chart).ok_or_else(|| Error::invalid("reading the chart", "it has no lake"))?;
+/// The rows of a chart, one JSON object a line, and the names of its columns with times.
+type ChartRows = (String, Vec<String>);
+
+fn too_many_rows() -> Error {
+    Error::invalid("drawing", "there are too many rows; add GROUP BY, or LIMIT")
+}
+
+fn query_warehouse(warehouse: &Warehouse, chart: &Chart, access: &Access) -> cli::Result<ChartRows> {
+    let context = format!("querying {}", warehouse.name);
+    let url = UrlText::read(&warehouse.url)?.parse()?;
+    let password = warehouse.password.as_ref().map(cli::read_secret).transpose()?;
+    let session =
+        Session::open(&url, password.as_deref(), &WaitPolicy::until_stop(access.stop)).context(&context)?;
+    let sql = chart.sql.trim_end().trim_end_matches(';');
+    session.begin().and_then(|()| session.execute("SET TRANSACTION READ ONLY")).context(&context)?;
+
+    // One row more than fits shows that there are too many.
+    let rows_sql =
+        format!("SELECT row_to_json(chart.*) FROM ({sql}\n) AS chart LIMIT {}", MAX_CHART_ROWS + 1);
+    let rows: Vec<_> = session.query(&rows_sql).context(&context)?.concat().into_iter().flatten().collect();
+    // A column of the type json keeps its line ends.
+    let text: String = rows.iter().map(|row| row.replace(['\n', '\r'], " ") + "\n").collect();
+    if rows.len() > MAX_CHART_ROWS || text.len() > MAX_CHART_BYTES {
+        return Err(too_many_rows());
+    }
+
+    let first_row: serde_json::Map<_, _> =
+        rows.first().and_then(|row| serde_json::from_str(row).ok()).unwrap_or_default();
+    let is_time =
+        |text: &str| values::time::parse_micros(text).is_some() || values::time::parse_days(text).is_some();
+    let time_columns = first_row.into_iter().filter(|(_, value)| value.as_str().is_some_and(is_time));
+    Ok((text, time_columns.map(|(name, _)| name).collect()))
+}
+
+fn query_lake(lake: &Lake, chart: &Chart, access: &Access) -> cli::Result<ChartRows> {
     let query = Query::parse(&chart.sql)?;
     let sources = Sources::new(Tables::open(access, &Location::of_step(lake)?)?, &query)?;
     let request =
@@ -165,13 +201,20 @@ fn draw(pipeline: &Pipeline, chart: &Chart, access: &Access) -> cli::Result<Page
             columns.into_iter().filter(|column| column.is_time).map(|column| column.name).collect();
         row::for_each(batch, &mut buffer, |row| {
             print::push_json_row(row, &prefixes, &mut rows);
-            if rows.len() > MAX_CHART_BYTES {
-                Err(Error::invalid("drawing", "there are too many rows; add GROUP BY, or LIMIT"))
-            } else {
-                Ok(true)
-            }
+            if rows.len() > MAX_CHART_BYTES { Err(too_many_rows()) } else { Ok(true) }
         })
     })?;
+    Ok((rows, time_columns))
+}
+
+fn draw(pipeline: &Pipeline, chart: &Chart, access: &Access) -> cli::Result<Page> {
+    let warehouse = chart.warehouse.as_ref().and_then(|name| pipeline.warehouse(name));
+    let (rows, time_columns) = match (warehouse, pipeline.chart_lake(chart)) {
+        (Some(warehouse), _) => query_warehouse(warehouse, chart, access)?,
+        (None, Some(lake)) => query_lake(lake, chart, access)?,
+        (None, None) => return Err(Error::invalid("reading the chart", "it has no lake")),
+    };
+
     let draw = chart.plot.map(|style| match style {
         ChartStyle::Line => ChartKind::Line,
         ChartStyle::Bar => ChartKind::Bar,

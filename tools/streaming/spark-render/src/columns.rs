@@ -31,10 +31,8 @@ fn edit(rule: &Rule) -> Option<Value> {
 
 fn cast_type(cast: &Cast) -> String {
     match cast {
-        Cast::Decimal(digits) => {
-            let (precision, scale) = digits.unwrap_or((38, 18));
-            format!("decimal({precision},{scale})")
-        }
+        Cast::Decimal(Some((precision, scale))) => format!("decimal({precision},{scale})"),
+        Cast::Decimal(None) => "decimal".to_owned(),
         Cast::Int => "bigint".to_owned(),
         Cast::Bool => "boolean".to_owned(),
         Cast::Text => "string".to_owned(),

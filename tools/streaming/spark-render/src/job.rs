@@ -9,20 +9,26 @@ use serde_json::{Value, json};
 use crate::libraries::Library;
 
 /// The modules of a query's job. They become one file, so each follows those that it imports.
-const QUERY_MODULES: [&str; 7] = [
-    include_str!("../templates/marks.py"),
-    include_str!("../templates/columns.py"),
-    include_str!("../templates/rows.py"),
-    include_str!("../templates/stores.py"),
-    include_str!("../templates/table_snapshots.py"),
-    include_str!("../templates/tables.py"),
-    include_str!("../templates/query.py"),
+const QUERY_MODULES: [(&str, &str); 13] = [
+    ("marks", include_str!("../templates/marks.py")),
+    ("columns", include_str!("../templates/columns.py")),
+    ("rows", include_str!("../templates/rows.py")),
+    ("stores", include_str!("../templates/stores.py")),
+    ("plans", include_str!("../templates/plans.py")),
+    ("comparisons", include_str!("../templates/comparisons.py")),
+    ("increments", include_str!("../templates/increments.py")),
+    ("layers", include_str!("../templates/layers.py")),
+    ("computation", include_str!("../templates/computation.py")),
+    ("table_snapshots", include_str!("../templates/table_snapshots.py")),
+    ("tables", include_str!("../templates/tables.py")),
+    ("table_results", include_str!("../templates/table_results.py")),
+    ("query", include_str!("../templates/query.py")),
 ];
 /// Those of a window's job.
-const WINDOW_MODULES: [&str; 3] = [
-    include_str!("../templates/marks.py"),
-    include_str!("../templates/window_snapshots.py"),
-    include_str!("../templates/job.py"),
+const WINDOW_MODULES: [(&str, &str); 3] = [
+    ("marks", include_str!("../templates/marks.py")),
+    ("window_snapshots", include_str!("../templates/window_snapshots.py")),
+    ("job", include_str!("../templates/job.py")),
 ];
 const COMMON_CODE: &str = include_str!("../templates/common.py");
 
@@ -98,19 +104,16 @@ impl Job {
 
     pub(crate) fn python(&self) -> String {
         let name = &self.name;
-        let (title, template) = if self.config["sql"].is_null() {
-            (
-                format!("Windows of event time: {name}, as stream-agg(1) computes them"),
-                WINDOW_MODULES.join("\n\n"),
-            )
+        let (title, modules) = if self.config["sql"].is_null() {
+            (format!("Windows of event time: {name}, as stream-agg(1) computes them"), &WINDOW_MODULES[..])
         } else {
-            (format!("The query {name}, for Spark Structured Streaming"), QUERY_MODULES.join("\n\n"))
+            (format!("The query {name}, for Spark Structured Streaming"), &QUERY_MODULES[..])
         };
+        let (names, texts): (Vec<_>, Vec<_>) = modules.iter().copied().unzip();
         let imports_module = |line: &str| {
-            ["common", "marks", "columns", "rows", "stores", "table_snapshots", "tables", "window_snapshots"]
-                .iter()
-                .any(|name| line.starts_with(&format!("from {name} import ")))
+            names.iter().chain(&["common"]).any(|name| line.starts_with(&format!("from {name} import ")))
         };
+        let template = texts.join("\n\n");
         let code: String = template.split_inclusive('\n').filter(|line| !imports_module(line)).collect();
         format!(
             "#!/usr/bin/env python3\n\"\"\"{title}.\n\n\

@@ -83,14 +83,15 @@
 //! Comments, layout, `columns` and the length of a watermark are no part of it.
 //!
 //! # Columns
-//! An input needs no `columns` if it is written by a query, by a source, or by a capture
-//! that names the table in `tables` or `rules`. The job then takes them from the newest message. Each result has its own in
+//! An input needs no `columns` if it is written by a query, by a source, or by a capture.
+//! The job then takes them from the newest message. Each result has its own in
 //! the header `bareplane.columns`.
 //!
 //! # Queries over tables
 //! A captured table is read as a table. So is the topic of a source, or one with revised results, if the input has neither
 //! `columns` nor `time`. The results then equal the same SQL on the database. The checkpoint has the current rows of each
-//! input. After each change the SQL runs on them as a batch, so it may be any SELECT, and an edit takes effect for all results.
+//! input. The SQL runs on them as a batch, so it may be any SELECT, and an edit takes effect for all results. SQL that reads the
+//! clock runs in each round; with only `current_date`, also when the day changes.
 //!
 //! - a capture brings inserts, updates and deletes
 //! - a source's snapshot replaces all rows once it has ended in every partition, also if it is empty
@@ -101,8 +102,32 @@
 //! a result, and no other writer. If the columns change, all results are written again, with a new `bareplane.generation` in
 //! their headers; lakes and warehouses replace their table once they have all of these.
 //!
-//! A round takes time in proportion to all rows, not to the changes. The results stay as they are during a snapshot, and while
-//! a row does not fit `columns`. If messages of a table had expired before the first run, the job names the remedy.
+//! The results stay as they are during a snapshot, and while a value that the SQL uses does not fit its type. If messages of a
+//! table had expired before the first run, the job names the remedy. If results expire, it writes all again.
+//!
+//! Once a day, and when someone else has written to its topic, the job compares that with a computation from all rows. A
+//! difference is repaired, and is the finding `results-differ` of kafka-lag(1).
+//!
+//! # The cost of a round
+//! A round reads only the changed rows of a table that the SQL uses once, through filters, inner joins, the left side of a left
+//! join, or `UNION ALL`. One `GROUP BY` may follow, with `count`, `min`, `max`, and `sum` or `avg` of exact numbers. Other tables and
+//! the lookups are read whole. What follows the aggregate, such as a ranking, costs in proportion to the groups.
+//!
+//! All rows are read for any other SQL, after a snapshot or a change of a lookup, when a group loses its least or greatest value,
+//! and when a quarter of a table has changed. The checkpoint keeps the old version of a row for up to a day.
+//!
+//! # Text and numbers
+//! db-capture(1) names the collation of each column. Where Spark cannot compute what the database would, the plan and the job refuse
+//! the query, and name the column. `COLLATE` and one of Spark's collations then says what you want instead.
+//!
+//! - `MySQL`, a collation that ignores case: `=`, `IN`, joins, `GROUP BY` and `DISTINCT` work, but no order and no search such as
+//!   `LIKE`. The job stops at a character that Spark would compare otherwise; it takes ASCII, accents, Greek, Russian, Han and
+//!   Hangul, but not æ, ø, ł, an emoji, or in `general_ci` ß. The collations of single languages are refused
+//! - PostgreSQL, a locale other than C, or an enum: all works but the order. `char(N)` and `citext` can be compared, but not searched
+//! - lookups are compared like the other tables; the messages of NiFi and of other programs, and events, by their bytes
+//!
+//! A `numeric` without a declared scale gets that of its values, and at least 9. Sums and products are exact, or the job fails at
+//! 38 digits. The dialect is Spark's: `/` of whole numbers and their `avg` are doubles, and a quotient may end at another digit.
 //!
 //! # Checking
 //! `--check-run FILE` computes the rows of a file with Spark, on this machine, and with stream-agg. It prints

@@ -8,7 +8,10 @@ from pyspark.sql import types as t
 
 # Columns: the headers in which a writer tells the types of its rows.
 
-SPARK_TYPES = {"bool": "boolean", "int": "bigint", "decimal": "decimal(38,18)", "json": "string"}
+SPARK_TYPES = {"bool": "boolean", "int": "bigint", "json": "string"}
+# The type of a number whose digits are not declared, and its scale where the values are not known.
+UNBOUNDED = "decimal"
+DEFAULT_SCALE = 18
 AVRO_TYPES = {"boolean": "boolean", "int": "bigint", "long": "bigint", "float": "double", "double": "double", "date": "date",
               "timestamp-millis": "timestamp", "timestamp-micros": "timestamp"}
 
@@ -26,7 +29,7 @@ def avro_type(declared: Any) -> str:
         return AVRO_TYPES.get(declared, "string")
     if declared.get("logicalType") != "decimal":
         return avro_type(declared.get("logicalType", declared["type"]))
-    return f'decimal({declared["precision"]},{declared.get("scale", 0)})' if declared["precision"] <= 38 else SPARK_TYPES["decimal"]
+    return f'decimal({declared["precision"]},{declared.get("scale", 0)})' if declared["precision"] <= 38 else UNBOUNDED
 
 
 def edit_columns(types: dict[str, str], verb: str, names: Any) -> dict[str, str]:
@@ -40,8 +43,8 @@ def edit_columns(types: dict[str, str], verb: str, names: Any) -> dict[str, str]
     return types | {name: kind for name, kind in names.items() if verb == "set" or name not in types}
 
 
-def spark_columns(name: str, header: str) -> str:
-    """Converts the header of an input to Spark's notation. NiFi's is from before the cleaning."""
+def column_types(name: str, header: str) -> dict[str, str]:
+    """Reads the header of an input or a lookup. NiFi's is from before the cleaning."""
     described = json.loads(header)
     if "fields" in described:
         types = {field["name"]: avro_type(field["type"]) for field in described["fields"]}
@@ -50,15 +53,21 @@ def spark_columns(name: str, header: str) -> str:
     else:
         types = {column: SPARK_TYPES.get(kind, kind) for column, kind in described["columns"].items()}
         types |= {column: "timestamp_ntz" for column, kind in described.get("logical_types", {}).items() if kind == "local-timestamp"}
-    if (event_time := STEP["from"][name]["time"]) and event_time["field"] in types:
+    if (event_time := STEP["from"].get(name, {}).get("time")) and event_time["field"] in types:
         types[event_time["field"]] = "timestamp"
+    return types
+
+
+def spark_notation(types: dict[str, str], scales: dict[str, int]) -> str:
+    types = types | {column: f"decimal(38,{scales.get(column, DEFAULT_SCALE)})" for column, kind in types.items() if kind == UNBOUNDED}
     return ", ".join(f'`{column.replace("`", "``")}` {kind}' for column, kind in types.items())
 
 
-def columns_header(schema: t.StructType) -> str:
+def columns_header(schema: t.StructType, collations: dict[str, str] | None = None) -> str:
     kinds = {t.BooleanType: "bool", t.IntegralType: "int", (t.FloatType, t.DoubleType): "double", (t.StringType, t.BinaryType): "string",
              (t.TimestampType, t.TimestampNTZType): "timestamp", t.DateType: "date"}
     columns = {field.name: next((kind for types, kind in kinds.items() if isinstance(field.dataType, types)), "json") for field in schema}
     columns |= {field.name: field.dataType.simpleString() for field in schema if isinstance(field.dataType, t.DecimalType)}
     local_times = {field.name: "local-timestamp" for field in schema if isinstance(field.dataType, t.TimestampNTZType)}
-    return json.dumps({"columns": columns, "key": STEP["key"], "logical_types": local_times}, separators=(",", ":"))
+    header = {"columns": columns, "key": STEP["key"], "logical_types": local_times}
+    return json.dumps(header | ({"collations": collations} if collations else {}), separators=(",", ":"))

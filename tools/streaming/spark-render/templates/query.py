@@ -8,15 +8,19 @@ from collections import Counter, defaultdict
 from functools import partial, reduce
 from typing import Any
 
-from columns import columns_header, spark_columns
+from columns import UNBOUNDED, column_types, columns_header, spark_notation
 from common import NAME, add_counts, kafka_options, publish_offsets, start_local_session, start_session, stop_local_session
+from comparisons import check_products
+from computation import EXACT_DECIMALS, MIN_SCALE, Computation, unbounded_columns
+from layers import LAYER_SETTINGS
+from plans import Outline
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as f
 from pyspark.sql.streaming import DataStreamWriter, StreamingQuery
 from rows import Reader, Refusal, address, as_messages, as_rejects, columns_of, parse, quote, read_lookup, run_sql
 from stores import MAX_BATCH_MESSAGES, UNAVAILABLE, Checkpoint, Topics
-from tables import TableQuery
+from table_results import TableQuery
 
 # Streams: a query over events.
 
@@ -24,7 +28,7 @@ SETTINGS = {
     "spark.sql.variable.substitute": "false",
     # A time that Spark 2 would have read is rejected, instead of ending the job.
     "spark.sql.legacy.timeParserPolicy": "CORRECTED",
-}
+} | (EXACT_DECIMALS | LAYER_SETTINGS if STEP["mode"] == "table" else {})
 BATCH_SECONDS = 10
 RENEWAL_SECONDS = 3600
 EARLIEST = -2
@@ -47,6 +51,10 @@ def keeps_state(plan: Any) -> bool:
     children = [plan.children().apply(index) for index in range(plan.children().size())]
     is_stateful = STATEFUL_OPERATOR.fullmatch(plan.nodeName()) and all(child.isStreaming() for child in children)
     return bool(is_stateful) or any(map(keeps_state, children))
+
+
+def unbounded_names(name: str, header: str) -> set[str]:
+    return {column.lower() for column, kind in column_types(name, header).items() if kind == UNBOUNDED}
 
 
 def rejected_messages(name: str, read: Reader) -> DataFrame:
@@ -116,6 +124,7 @@ class Reporter:
 class StreamQuery:
     def __init__(self, spark: SparkSession, topics: Topics, checkpoint: Checkpoint) -> None:
         self.spark, self.topics, self.checkpoint, self.reporter = spark, topics, checkpoint, Reporter(topics, checkpoint)
+        self.unbounded_columns: set[str] = set()
 
     @property
     def directory(self) -> str:
@@ -151,7 +160,8 @@ class StreamQuery:
                 known = self.checkpoint.state.get("headers", {})
                 if header := self.topics.newest_header(table["topic"]) or known.get(table["topic"]):
                     self.checkpoint.save(headers=known | {table["topic"]: header})
-                    table["columns"] = spark_columns(name, header)
+                    table["columns"] = spark_notation(column_types(name, header), {})
+                    self.unbounded_columns |= unbounded_names(name, header)
                     continue
                 print(f'{NAME}: the results wait, since {table["topic"]} has no message with its columns yet', file=sys.stderr)
                 if is_once:
@@ -191,6 +201,8 @@ class StreamQuery:
         self.learn_columns(is_once)
         while True:
             rows = stream_results(self.spark, self.read, partial(read_lookup, self.spark))
+            if self.unbounded_columns:
+                check_products(Outline(rows), self.unbounded_columns)
             self.check_definition(rows, self.topics.take_request(self.checkpoint))
             if self.checkpoint.state.get("is_rebuilding"):
                 self.rebuild(as_messages(rows), columns_header(rows.schema))
@@ -220,6 +232,8 @@ def run(args: argparse.Namespace) -> None:
     topics = Topics(spark, kafka_options(args.brokers))
     try:
         (TableQuery if STEP["mode"] == "table" else StreamQuery)(spark, topics, topics.open_checkpoint(args.checkpoint)).run(args.once)
+    except Refusal as refusal:
+        raise SystemExit(f"{NAME}: {refusal.args[0]}: {refusal.args[1]}") from None
     finally:
         topics.admin.close()
         spark.stop()
@@ -275,13 +289,55 @@ def sample(path: str) -> None:
     stop_local_session(spark)
 
 
+def find_result_columns(spark: SparkSession, headers: dict[str, str]) -> str | None:
+    """Analyses the query for tables with these headers, and returns that of its results. Without all, it checks only the syntax."""
+    spark._jsparkSession.sessionState().sqlParser().parseQuery(STEP["sql"])
+    undeclared = {name for name, table in STEP["from"].items() if not table["columns"]}
+    if not headers.keys() >= undeclared | STEP["lookups"].keys():
+        return None
+
+    lookups = {name: spark.createDataFrame([], spark_notation(column_types(name, headers[name]), {})) for name in STEP["lookups"]}
+    if STEP["mode"] == "table":
+        scales = {name: dict.fromkeys(unbounded_columns(name, headers.get(name)), MIN_SCALE) for name in STEP["from"]}
+        computation = Computation(spark, {name: headers.get(name) for name in STEP["from"]}, scales, lookups)
+        as_messages(computation.run_typed(computation.plain))
+        return computation.header
+
+    for name in undeclared:
+        STEP["from"][name]["columns"] = spark_notation(column_types(name, headers[name]), {})
+    messages = spark.readStream.format("rate").load().select(f.col("value").cast("string"))
+    results = stream_results(spark, lambda _: messages, lookups.__getitem__)
+    check_products(Outline(results), {column for name in undeclared for column in unbounded_names(name, headers[name])})
+    as_messages(results)
+    return columns_header(results.schema)
+
+
+def analyse(path: str) -> None:
+    """Writes its report beside the file, since spark-submit mixes the job's output with its own."""
+    with open(path, encoding="utf-8") as file:
+        headers = {name: json.dumps(header) for name, header in json.load(file).items()}
+    spark = start_local_session(SETTINGS)
+    try:
+        report = {"columns": json.loads(find_result_columns(spark, headers) or "null")}
+    except Refusal as error:
+        report = {"problem": ": ".join(error.args)}
+    except PySparkException as error:
+        report = {"problem": str(error).strip().splitlines()[0]}
+    with open(f"{path}.report", "w", encoding="utf-8") as file:
+        json.dump(report, file)
+    spark.stop()
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=f"The query {NAME}")
     parser.add_argument("--brokers", default=STEP["brokers"], help="HOST:PORT,...")
     parser.add_argument("--checkpoint", help="a folder that all executors can write to")
     parser.add_argument("--once", action="store_true", help="stop at the current end of the topics")
     parser.add_argument("--sample", metavar="FILE", help="for spark-render --check-run")
+    parser.add_argument("--analyse", metavar="FILE", help="for kafka-topics plan")
     args = parser.parse_args()
+    if args.analyse:
+        return analyse(args.analyse)
     if args.sample:
         return sample(args.sample)
     if not args.checkpoint or not args.brokers:

@@ -19,12 +19,19 @@ FRAMING_BYTES = 300
 RECENT_OFFSETS = 1000
 UNAVAILABLE = 3
 MAX_BATCH_MESSAGES = 1_000_000
+REPORTED = ("request", "compared_at_ms", "wrong_results", "output_end")
+
+
+def differences(old: DataFrame, new: DataFrame) -> DataFrame:
+    """Returns the rows that are new or different, and one without a value for each that is gone. The first column is the key."""
+    return new.join(old.withColumnRenamed("value", "old"), new.columns[0], "full").where("not value <=> old").drop("old")
 
 
 class Checkpoint:
     """The job's directory. Beside Spark's own files, it has a small `state`, which is replaced atomically."""
 
     def __init__(self, spark: SparkSession, url: str) -> None:
+        self.spark = spark
         self.base, self.hadoop = url.rstrip("/"), spark._jvm.org.apache.hadoop.fs
         self.files = self.path("").getFileSystem(spark._jsparkSession.sessionState().newHadoopConf())
         self.location: str = self.files.makeQualified(self.path("")).toString()
@@ -64,7 +71,7 @@ class Checkpoint:
 
     def report(self) -> dict[str, Any]:
         """Returns what kafka-topics and copy-diff read of the job."""
-        return {"checkpoint": self.location, "request": self.state.get("request", 0)}
+        return {"checkpoint": self.location} | {name: self.state[name] for name in REPORTED if name in self.state}
 
 
 class Topics:
@@ -152,15 +159,15 @@ class Topics:
     def write(self, messages: DataFrame) -> None:
         messages.write.format("kafka").options(**self.writer_options).save()
 
-    def published_keys(self) -> DataFrame:
-        """Returns the keys of the results that are in the output topic, with no value to compare."""
-        messages = self.read(subscribe=STEP["to"]).where("key is not null").groupBy(f.col("key").cast("string").alias("key"))
-        return messages.agg(f.max_by(f.isnull("value"), "offset").alias("is_deleted")).where("not is_deleted").select("key", f.lit("").alias("value"))
+    def published(self) -> DataFrame:
+        """Returns the results that are in the output topic. A key moves when that gets more partitions, and then only the time orders them."""
+        messages = self.read(subscribe=STEP["to"]).where("key is not null").groupBy(f.col("key").cast("string").alias("key"), "partition")
+        in_partitions = messages.agg(f.max_by(f.col("value").cast("string"), "offset").alias("value"), f.max("timestamp").alias("time"))
+        return in_partitions.groupBy("key").agg(f.max_by("value", "time").alias("value")).where("value is not null")
 
-    def write_changes(self, old: DataFrame, new: DataFrame, columns: str, generation: str) -> int:
-        """Writes the results that are new or different, and a tombstone for each that is gone. Returns how many are too large."""
-        pairs = new.join(old.withColumnRenamed("value", "old"), "key", "full").where("not value <=> old")
-        messages = address(pairs, self.max_bytes, columns, generation).persist()
+    def write_results(self, results: DataFrame, columns: str, generation: str) -> int:
+        """Writes results and tombstones. Returns how many are too large."""
+        messages = address(results, self.max_bytes, columns, generation).persist()
         self.write(messages)
         lost: int = messages.where(f.col("topic") != STEP["to"]).count()
         messages.unpersist()
@@ -170,7 +177,8 @@ class Topics:
         """Writes all results, and their number, by which a reader knows that it has them. Returns the header for later ones."""
         count = address(results, self.max_bytes, columns).where(f.col("topic") == STEP["to"]).count()
         generation = f"{time.time_ns() // 1_000_000} {count}"
-        return generation, self.write_changes(self.published_keys(), results, columns, f"{generation} snapshot")
+        changes = differences(self.published().withColumn("value", f.lit("")), results)
+        return generation, self.write_results(changes, columns, f"{generation} snapshot")
 
     def newest_header(self, topic: str) -> str | None:
         """Returns the columns that the last messages of a topic name."""

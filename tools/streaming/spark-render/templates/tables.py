@@ -1,26 +1,28 @@
 import json
-import sys
-import time
-import uuid
 from collections import Counter, defaultdict
 from functools import partial
 from typing import Any
 
-from columns import columns_header, newest_columns, spark_columns
-from common import NAME, add_counts, publish_offsets
+from columns import column_types, newest_columns, spark_notation
+from common import NAME
+from computation import DECLARED_COLUMNS
+from layers import Keys, Layers
 from marks import header_text, last_marks, position_word, snapshot_id
-from pyspark.errors import AnalysisException
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as f
-from rows import as_messages, as_rejects, parse, read_lookup, run_sql
-from stores import MAX_BATCH_MESSAGES, UNAVAILABLE, Checkpoint, Topics
+from pyspark.sql import types as t
+from rows import as_rejects, parse
+from stores import MAX_BATCH_MESSAGES, Checkpoint, Topics
 from table_snapshots import SourceSnapshots
 
-# Tables: a query over rows that change. The checkpoint has the current rows of each input, and the last results. After
-# a change the SQL runs on all rows, and the results that differ are written.
+# Tables: the inputs of a query over rows that change. The checkpoint has the current rows of each, and in `undo` the versions
+# that the changed ones had when the results were last computed.
 
 STORED_ROWS = "id string, value string, lacks array<string>, snapshot long, partition int"
-PAUSE_SECONDS = 10
+LONG_NUMBER = r'(?<!\\)":(-?[\d.]{40,})(?=[,}])'
+# The results are computed from all rows once more than this share has changed, and at least this many.
+MAX_CHANGED_SHARE = 0.25
+MIN_CHANGED_ROWS = 10_000
 
 
 def fields_of(text: Column) -> Column:
@@ -30,7 +32,8 @@ def fields_of(text: Column) -> Column:
 
 def read_changes(messages: DataFrame) -> DataFrame:
     """Returns the versions of rows in the records of a capture. A deleted one has no `value`."""
-    record = f.explode(f.array(fields_of(f.col("value").cast("string"))))
+    # A variant would make a double of a longer number.
+    record = f.explode(f.array(fields_of(f.regexp_replace(f.col("value").cast("string"), LONG_NUMBER, '":"$1"'))))
     records = messages.select("offset", f.map_keys(fields_of(f.col("key").cast("string"))).alias("names"), record.alias("record"))
     before, after = (f.col("record")[name].try_cast("map<string,variant>") for name in ("before", "after"))
 
@@ -81,12 +84,13 @@ def apply_versions(rows: DataFrame, versions: DataFrame) -> DataFrame:
     return rows.join(ids, "id", "anti").unionByName(changed)
 
 
-class TableQuery:
-    def __init__(self, spark: SparkSession, topics: Topics, checkpoint: Checkpoint) -> None:
-        self.spark, self.topics, self.checkpoint = spark, topics, checkpoint
+class Tables:
+    def __init__(self, topics: Topics, checkpoint: Checkpoint) -> None:
+        self.topics = topics
+        self.checkpoint = checkpoint
+        self.schema = t.StructType.fromDDL(STORED_ROWS)
         self.counts: dict[str, Counter[str]] = defaultdict(Counter)
         self.ends: dict[str, dict[str, int]] = {}
-        self.declared_columns = {name: table["columns"] for name, table in STEP["from"].items()}
 
     def directory(self, topic: str) -> str:
         return f'tables{self.checkpoint.state.get("generation", "")}/{topic}'
@@ -94,14 +98,20 @@ class TableQuery:
     def table(self, topic: str) -> dict[str, Any]:
         return dict(self.checkpoint.state.get("tables", {}).get(topic, {}))
 
+    def of_input(self, name: str) -> dict[str, Any]:
+        return self.table(STEP["from"][name]["topic"])
+
     def save_table(self, topic: str, table: dict[str, Any]) -> None:
         self.checkpoint.save(tables=self.checkpoint.state.get("tables", {}) | {topic: table})
 
+    def layers(self, topic: str) -> Layers:
+        table = self.table(topic)
+        directory = f"{self.directory(topic)}/rows"
+        only_layer = [{"path": f'{directory}/{table["batch"]}', "rows": 0}] if "batch" in table else []
+        return Layers(self.checkpoint, directory, self.schema, table.get("layers", only_layer))
+
     def rows(self, topic: str) -> DataFrame:
-        if (batch := self.table(topic).get("batch")) is None:
-            return self.spark.createDataFrame([], STORED_ROWS)
-        rows = self.spark.read.schema(STORED_ROWS).parquet(self.checkpoint.url(f"{self.directory(topic)}/rows/{batch}"))
-        return rows.fillna({"snapshot": 0})
+        return self.layers(topic).all().fillna({"snapshot": 0})
 
     def current_rows(self, name: str) -> DataFrame:
         """Returns the rows of an input, without those of a snapshot that has not ended."""
@@ -110,61 +120,112 @@ class TableQuery:
             return self.rows(topic)
         return self.rows(topic).where(f.col("snapshot") == SourceSnapshots(self.table(topic)).complete)
 
-    def apply_changes(self, table: dict[str, Any], rows: DataFrame, messages: DataFrame) -> DataFrame:
-        """Returns the rows after the messages of a capture, whose topic has one partition."""
-        is_truncate = f.get_json_object(f.col("value").cast("string"), "$.op") == "t"
-        last = messages.agg(*last_marks(), f.coalesce(f.max(f.when(is_truncate, f.col("offset"))), f.lit(-1)).alias("truncate")).collect()[0]
-        if last.truncate >= 0:
-            rows, table["is_whole"] = rows.limit(0), True
-        if max(last.start, last.end) >= 0:
-            table["is_in_snapshot"] = last.start > last.end
-        return apply_versions(rows, read_changes(messages.where(f.col("offset") > last.truncate)))
+    def changed_rows(self, name: str) -> tuple[DataFrame, DataFrame, DataFrame] | None:
+        """Returns the old and the new versions of an input's changed rows, and all its old rows."""
+        topic = STEP["from"][name]["topic"]
+        if not (undo := self.table(topic).get("undo")):
+            return None
+        layers = self.layers(topic)
+        changed = layers.read(undo["path"])
+        before = changed.where("value is not null")
+        after = layers.find(Keys(changed.select("id"))).persist()
+        return before, after, self.rows(topic).join(changed.select("id"), "id", "anti").unionByName(before)
 
-    def apply_source_rows(self, name: str, table: dict[str, Any], rows: DataFrame, messages: DataFrame) -> DataFrame:
-        """Returns the rows after the messages of a source."""
-        topic, kind = STEP["from"][name]["topic"], STEP["from"][name]["kind"]
+    def as_computed(self) -> dict[str, Any]:
+        """Returns their state once the results have all changes."""
+        return {topic: table | {"undo": None, "is_rewritten": False} for topic, table in self.checkpoint.state["tables"].items()}
+
+    def compact(self) -> None:
+        """Frees the earlier versions of rows."""
+        for topic in {table["topic"] for table in STEP["from"].values()}:
+            if len((layers := self.layers(topic)).state) > 1:
+                self.save_table(topic, self.table(topic) | {"layers": layers.replace(self.rows(topic))})
+
+    def remove_unused_files(self, topic: str) -> None:
+        layers = self.layers(topic)
+        used = {layer["path"] for layer in [*layers.state, self.table(topic).get("undo")] if layer}
+        for path in {f"{layers.directory}/{name}" for name in self.checkpoint.names(layers.directory)} - used:
+            self.checkpoint.remove(path)
+
+    def versions(self, name: str, messages: DataFrame) -> DataFrame:
+        table = STEP["from"][name]
+        if table["kind"] == "changes":
+            return read_changes(messages)
+        if not table.get("is_source_table"):
+            return read_rows(messages, table["kind"] != "events", snapshot_id())
+        if table["kind"] == "snapshots":
+            return read_rows(messages, False, snapshot_id())
+        # An ID is a time, so a cursor's row without marks stays until a snapshot starts after it.
+        return read_rows(messages, table["kind"] == "rows", f.when(snapshot_id() > 0, snapshot_id()).otherwise(f.unix_millis("timestamp")))
+
+    def apply_messages(self, name: str, table: dict[str, Any], rows: DataFrame, messages: DataFrame) -> DataFrame:
+        """Returns the rows after the messages."""
+        if not STEP["from"][name].get("is_source_table") or STEP["from"][name]["kind"] == "changes":
+            return apply_versions(rows, self.versions(name, messages))
+
         snapshots = SourceSnapshots(table)
-        if kind == "snapshots":
+        if STEP["from"][name]["kind"] == "snapshots":
             rows, messages = snapshots.read_unmarked(rows, messages)
-            snapshot = snapshot_id()
-        else:
-            # An ID is a time, so a cursor's row without marks stays until a snapshot starts after it.
-            snapshot = f.when(snapshot_id() > 0, snapshot_id()).otherwise(f.unix_millis("timestamp"))
         rows, messages = snapshots.read_marks(rows, messages)
-        rows = apply_versions(rows, read_rows(messages, kind == "rows", snapshot))
+        rows = apply_versions(rows, self.versions(name, messages))
 
-        if snapshots.find_complete(self.topics.offsets(topic, "latest"), table["is_whole"]):
+        if snapshots.find_complete(self.topics.offsets(STEP["from"][name]["topic"], "latest"), table["is_whole"]):
             table["is_whole"] = True
         rows = snapshots.remove_outdated(rows)
         table.update(snapshots.state())
         return rows
 
+    def apply_to_keys(self, name: str, table: dict[str, Any], messages: DataFrame) -> None:
+        """Reads and writes only the rows that the messages name."""
+        layers = self.layers(STEP["from"][name]["topic"])
+        keys = Keys(self.versions(name, messages).select("id"))
+        before = layers.find(keys).fillna({"snapshot": 0}).persist()
+        table["layers"] = layers.add(keys.as_changes(self.apply_messages(name, table, before, messages)), keys.count)
+
+        undo = table.get("undo")
+        changed_count = keys.count + (undo["rows"] if undo else 0)
+        if table.get("is_rewritten") or changed_count > max(MIN_CHANGED_ROWS, layers.row_count * MAX_CHANGED_SHARE):
+            table |= {"undo": None, "is_rewritten": True}
+        else:
+            oldest = layers.newest([keys.as_changes(before), *([layers.read(undo["path"])] if undo else [])])
+            table["undo"] = {"path": layers.write(oldest.coalesce(1)), "rows": changed_count}
+
     def apply_batch(self, name: str, messages: DataFrame, batch: int) -> None:
-        topic, kind = STEP["from"][name]["topic"], STEP["from"][name]["kind"]
-        table, rows = self.table(topic), self.rows(topic)
+        source = STEP["from"][name]
+        topic = source["topic"]
+        table = self.table(topic)
         if batch <= table.get("batch", -1):
             return
-        messages.persist()
 
-        last = messages.agg(newest_columns().alias("columns"), f.count("*").alias("messages")).collect()[0]
+        messages.persist()
+        is_truncate = f.get_json_object(f.col("value").cast("string"), "$.op") == "t" if source["kind"] == "changes" else f.lit(False)
+        truncate = f.coalesce(f.max(f.when(is_truncate, f.col("offset"))), f.lit(-1)).alias("truncate")
+        last = messages.agg(newest_columns().alias("columns"), f.count("*").alias("messages"), truncate, *last_marks()).collect()[0]
+        has_marks = max(last.start, last.end) >= 0
         table |= {"batch": batch, "columns": last["columns"] or table.get("columns"), "has_messages": table.get("has_messages") or last.messages > 0}
-        if kind == "changes":
-            rows = self.apply_changes(table, rows, messages)
-        elif STEP["from"][name].get("is_source_table"):
-            rows = self.apply_source_rows(name, table, rows, messages)
+        if source["kind"] == "changes" and has_marks:
+            # The topic of a capture has one partition.
+            table["is_in_snapshot"] = last.start > last.end
+
+        rows = self.rows(topic)
+        if last.truncate >= 0:
+            table["is_whole"] = True
+            rows = rows.limit(0)
+        is_in_source_snapshot = source.get("is_source_table") and (has_marks or table.get("pending") or source["kind"] == "snapshots")
+        if last.truncate >= 0 or is_in_source_snapshot:
+            rows = self.apply_messages(name, table, rows, messages.where(f.col("offset") > last.truncate))
+            table |= {"layers": self.layers(topic).replace(rows), "undo": None, "is_rewritten": True}
         else:
-            rows = apply_versions(rows, read_rows(messages, kind != "events", snapshot_id()))
-        if kind == "events":
+            self.apply_to_keys(name, table, messages)
+
+        if source["kind"] == "events" and (DECLARED_COLUMNS[name] or table["columns"]):
+            source["columns"] = DECLARED_COLUMNS[name] or spark_notation(column_types(name, table["columns"]), {})
             rejects = as_rejects(parse(name, lambda _: messages))
             self.topics.write(rejects)
             self.counts[topic].update(rejected=rejects.count())
-
-        directory = f"{self.directory(topic)}/rows"
-        rows.write.mode("overwrite").parquet(self.checkpoint.url(f"{directory}/{batch}"))
-        messages.unpersist()
+        self.checkpoint.spark.catalog.clearCache()
         self.save_table(topic, table)
-        for other in set(self.checkpoint.names(directory)) - {str(batch)}:
-            self.checkpoint.remove(f"{directory}/{other}")
+        self.remove_unused_files(topic)
 
     def catch_up(self, name: str) -> None:
         topic = STEP["from"][name]["topic"]
@@ -197,98 +258,6 @@ class TableQuery:
             raise SystemExit(f"{NAME}: messages of {topic} have expired; db-capture resnapshot publishes that table again")
         if "source" in STEP["from"][name] and kind != "snapshots" and not table["is_whole"]:
             raise SystemExit(f'{NAME}: messages of {topic} have expired; give {STEP["from"][name]["source"]} a new name and a new topic')
-        if not table.get("columns" if not self.declared_columns[name] else "has_messages") and (kind == "changes" or not self.declared_columns[name]):
+        if not table.get("columns" if not DECLARED_COLUMNS[name] else "has_messages") and (kind == "changes" or not DECLARED_COLUMNS[name]):
             return f"{topic} has no message with its columns yet"
         return None
-
-    def typed_rows(self, name: str) -> DataFrame:
-        source, topic = STEP["from"][name], STEP["from"][name]["topic"]
-        source["columns"] = self.declared_columns[name] or spark_columns(name, self.table(topic)["columns"])
-        messages = parse(name, lambda _: self.current_rows(name))
-        if source["kind"] != "events":
-            is_incomplete = f.arrays_overlap("lacks", f.lit(messages.select("row.*").columns))
-            error = f.when(is_incomplete, "a long value is missing since its key has changed; use db-capture resnapshot").otherwise(f.col("error"))
-            if wrong := messages.select("id", error.alias("error")).where("error is not null").first():
-                raise SystemExit(f"{NAME}: the row {wrong.id} of {topic}: {wrong.error}")
-        return messages.where("error is null").select("row.*")
-
-    def query(self) -> DataFrame:
-        """Refuses SQL that uses a column which a cursor has read only for the newer rows."""
-        inputs, look_up = {name: self.typed_rows(name) for name in STEP["from"]}, partial(read_lookup, self.spark)
-        results = run_sql(self.spark, inputs, look_up)
-        for name, table in STEP["from"].items():
-            if "source" not in table or table["kind"] == "snapshots":
-                continue
-            missing = f.array_except(f.lit(inputs[name].columns), f.json_object_keys("value"))
-            for (column,) in self.rows(table["topic"]).select(f.explode(missing)).distinct().collect():
-                try:
-                    is_used = run_sql(self.spark, inputs | {name: inputs[name].drop(column)}, look_up).columns != results.columns
-                except AnalysisException:
-                    is_used = True
-                if is_used:
-                    raise SystemExit(f'{NAME}: the older rows of {table["topic"]} lack the column {column}\n'
-                                     f'hint: give the source {table["source"]} a new name, so that it reads all rows again; without a `key`, also a new topic')
-        return results
-
-    def compute(self) -> None:
-        """Stores the results before any is written, so that a run after a crash completes the same ones."""
-        state = self.checkpoint.state
-        inputs = [STEP["definition"], self.declared_columns, state.get("generation"), STEP["lookups"] and str(uuid.uuid4()),
-                  [self.table(table["topic"]).get("batch") for table in STEP["from"].values()]]
-        if inputs == state.get("inputs"):
-            return
-        results = self.query()
-        pending = {"directory": f"outputs/{uuid.uuid4()}", "columns": columns_header(results.schema), "to": STEP["to"]}
-        self.remove_unused()
-        as_messages(results).write.parquet(self.checkpoint.url(pending["directory"]))
-        if repeated := self.stored(pending).groupBy("key").count().where("count > 1").first():
-            raise SystemExit(f'{NAME}: several results have the key {repeated.key}; the `key` of {STEP["to"]} must identify one')
-        self.checkpoint.save(pending=pending, inputs=inputs)
-
-    def stored(self, output: dict[str, str]) -> DataFrame:
-        return self.spark.read.schema("key string, value string").parquet(self.checkpoint.url(output["directory"]))
-
-    def publish(self) -> None:
-        state = self.checkpoint.state
-        if not (pending := state.get("pending")):
-            return
-        # With another topic, the next results are compared with what that has.
-        if pending["to"] == STEP["to"]:
-            published = state.get("published") or {}
-            is_known = all(published.get(name) == pending[name] for name in ("to", "columns")) and "generation" in published and not state.get("is_rebuilding")
-            counts, results = self.counts[next(iter(STEP["from"].values()))["topic"]], self.stored(pending)
-            if is_known:
-                generation, lost = published["generation"], self.topics.write_changes(self.stored(published), results, pending["columns"], published["generation"])
-            else:
-                generation, lost = self.topics.write_generation(results, pending["columns"])
-            counts.update(lost=lost, forgets_lost=not is_known)
-            pending = pending | {"generation": generation}
-        self.checkpoint.save(published=pending, pending=None, is_rebuilding=False)
-
-    def remove_unused(self) -> None:
-        used = {self.directory(table["topic"]) for table in STEP["from"].values()} | {(self.checkpoint.state.get("published") or {}).get("directory")}
-        kept_tables = {topic: table for topic, table in self.checkpoint.state["tables"].items() if self.directory(topic) in used}
-        self.checkpoint.save(tables=kept_tables)
-        for parent in (name for name in self.checkpoint.names("") if name.startswith(("tables", "outputs"))):
-            for path in {f"{parent}/{name}" for name in self.checkpoint.names(parent)} - used:
-                self.checkpoint.remove(path)
-
-    def run(self, is_once: bool) -> None:
-        while True:
-            self.publish()
-            self.topics.take_request(self.checkpoint)
-            for name in STEP["from"]:
-                self.catch_up(name)
-            if reasons := [reason for name in STEP["from"] if (reason := self.reason_to_wait(name))]:
-                print(f"{NAME}: the results wait, since {reasons[0]}", file=sys.stderr)
-                if is_once:
-                    sys.exit(UNAVAILABLE)
-            else:
-                self.compute()
-                self.publish()
-                self.remove_unused()
-                if publish_offsets(self.spark, self.topics.options, self.ends, partial(add_counts, self.counts), is_once, self.checkpoint.report()):
-                    self.counts.clear()
-            if is_once:
-                return
-            time.sleep(PAUSE_SECONDS)

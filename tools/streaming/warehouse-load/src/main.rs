@@ -195,6 +195,20 @@
 //! `--key` as its primary key. These statements are part of the load's transaction. `plan` shows them, `apply`
 //! names them in a message, and `--fixed-columns` turns them off.
 //!
+//! # dbt
+//! `dbt-sources` prints a source with the pipeline's name and `_` for `-`, and `PIPELINE_SCHEMA` for each further schema. It has each
+//! table that was loaded, with its columns and its key. `dbt source freshness` fails if the copy of a capture or a query is older
+//! than `watch.freshness`, or two scheduled runs, or else 25 hours, plus the `every` of the captures.
+//!
+//! `dbt-build` runs dbt 1.10 or later from the PATH on the document's `dbt.project`. It writes the profile itself, from the
+//! warehouse's URL and password, and sends no usage statistics. dbt's log goes to standard error. Each model or test that fails
+//! or warns is a finding `dbt-node`, which kafka-lag(1) repeats from the topic `PIPELINE.dbt.builds` until the next build.
+//!
+//! ```sh
+//! $ warehouse-load dbt-sources --pipeline pipeline.yaml >dbt/models/sources.yml
+//! $ warehouse-load dbt-build --pipeline pipeline.yaml
+//! ```
+//!
 //! # Exit status
 //! 0 loaded, or loaded before; 1 changes pending (`plan`), the number of rows is wrong, or more rows were
 //! rejected than `--max-reject` allows; 2 invalid argument, document or table, a bad row without `--reject`,
@@ -208,6 +222,7 @@
 // records.
 mod changes;
 mod config;
+mod dbt;
 mod iceberg;
 mod lake_source;
 mod ledger;
@@ -243,6 +258,10 @@ enum Command {
     Plan(LoadArgs),
     /// Load the rows
     Apply(LoadArgs),
+    /// Print the tables of a pipeline's warehouse as the sources of dbt
+    DbtSources(dbt::DbtArgs),
+    /// Run `dbt build` on them, and store its outcome for the health check
+    DbtBuild(dbt::DbtArgs),
 }
 
 #[derive(clap::Args)]
@@ -353,6 +372,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (load_args, should_apply) = match &args.command {
         Command::Plan(load_args) => (load_args, false),
         Command::Apply(load_args) => (load_args, true),
+        Command::DbtSources(args) => return dbt::print_sources(args, out),
+        Command::DbtBuild(args) => return dbt::build(args, out),
     };
     let document = load_args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let step = document.as_ref().map(|pipeline| config::find_step(pipeline, load_args)).transpose()?;
@@ -421,7 +442,7 @@ fn follow(
         )
         .hint("kafka-lag shows what waits, and copy-diff what differs"));
     }
-    if warehouse.capture.is_some() {
+    if warehouse.from.is_empty() {
         return capture::follow(pipeline, warehouse, &FollowArgs::from(args), stop);
     }
 

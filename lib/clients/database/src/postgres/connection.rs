@@ -155,6 +155,11 @@ impl Connection {
         Ok(self.wait(self.client.simple_query(&format!("{settings}{sql}")))??)
     }
 
+    /// Runs a statement that refuses to be part of a transaction, without the session's settings.
+    pub(super) fn execute_alone(&self, sql: &str) -> Result<()> {
+        Ok(self.wait(self.client.batch_execute(sql))??)
+    }
+
     pub(super) fn query_rows(&self, sql: &str, parameters: &[&dyn Parameter]) -> Result<Vec<Row>> {
         let parameters: Vec<_> = parameters.iter().map(|parameter| parameter.typed()).collect();
         self.in_transaction(|| Ok(self.wait(self.client.query_typed(sql, &parameters))??))

@@ -143,6 +143,20 @@ impl Session {
         }))
     }
 
+    /// Frees the space of a table's deleted rows, and renews its statistics. `table` is quoted.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn vacuum(&self, table: &str) -> Result<()> {
+        // The URL's search path does not apply to that statement.
+        let name_query = format!(
+            "SELECT format('%s.%I', relnamespace::regnamespace, relname) FROM pg_catalog.pg_class WHERE oid = {}::regclass",
+            crate::load::quote_literal(table)
+        );
+        let name = self.query(&name_query)?.concat().pop().flatten().unwrap_or_default();
+        self.0.execute_alone(&format!("VACUUM (ANALYZE) {name}"))
+    }
+
     /// Runs a query and returns its rows as text.
     ///
     /// # Errors

@@ -59,10 +59,7 @@ impl Graph<'_> {
             return None;
         }
         let Some(source) = self.only_source(topic) else {
-            return Some((
-                "only a source, a table that a capture names, and a query bring their columns",
-                LIST_THEM,
-            ));
+            return Some(("only a source, a captured table, and a query bring their columns", LIST_THEM));
         };
 
         let settings = &self.pipeline.topics[topic];

@@ -80,14 +80,13 @@ impl Edges {
         self.nodes.entry(topic.to_owned()).or_insert_with(new_node)
     }
 
-    /// A pattern also matches the topics of other programs, so only a table that a capture names counts.
     fn add_capture(&mut self, pipeline: &Pipeline, topic: &str) {
         let node = self.node(topic);
         if !node.writers.is_empty() {
             return;
         }
 
-        if let Some(index) = pipeline.captures.iter().position(|capture| capture.names_table_of(topic)) {
+        if let Some(index) = pipeline.capture_index(topic) {
             node.producers.push(StepId::Capture(index));
             node.kind = TopicKind::Changes;
             node.storage = Storage::ByKey(Vec::new());

@@ -30,7 +30,7 @@ pub enum Sink {
 pub struct Lake {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The input topics.
+    /// The input topics; absent for all captures and the results of all queries.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     #[serde(default, skip_serializing_if = "is_default")]
     pub from: Vec<String>,
@@ -123,9 +123,12 @@ impl Default for Roll {
 pub struct Warehouse {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The lake whose tables are loaded.
+    /// The lake whose tables are loaded; absent for all captures and the results of all queries.
     #[serde(default, skip_serializing_if = "is_default")]
     pub from: String,
+    /// The topics of queries that are loaded, instead of `from`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub results: Vec<String>,
     /// The lake's topic to load; may be null if the lake has only one.
     pub topic: Option<String>,
     /// The database: `postgres://…` as in `databases`, `redshift://[USER@]CLUSTER/DATABASE`,
@@ -230,6 +233,13 @@ pub enum NosqlKind {
     Redis,
 }
 
+impl Lake {
+    /// Whether both keep their tables in the same place.
+    pub fn has_place_of(&self, other: &Self) -> bool {
+        self.url == other.url && self.catalog == other.catalog && self.namespace == other.namespace
+    }
+}
+
 impl Warehouse {
     /// Whether its URL shows that it is Redshift.
     pub fn is_redshift(&self) -> bool {
@@ -275,9 +285,9 @@ impl Pipeline {
         })
     }
 
-    /// Returns the topics whose tables a warehouse gets from its lake.
-    pub fn warehouse_topics(&self, warehouse: &Warehouse) -> Vec<&String> {
-        let topics = self.lake(&warehouse.from).into_iter().flat_map(|lake| &lake.from);
+    /// Returns the topics whose tables a warehouse gets, apart from those of a capture.
+    pub fn warehouse_topics<'a>(&'a self, warehouse: &'a Warehouse) -> Vec<&'a String> {
+        let topics = self.lake(&warehouse.from).map_or(&warehouse.results, |lake| &lake.from).iter();
         topics.filter(|topic| warehouse.topic.as_ref().is_none_or(|selected| selected == *topic)).collect()
     }
 
@@ -300,7 +310,22 @@ impl Pipeline {
         }
     }
 
-    /// Returns the consumer group that shows a sink's lag in those topics.
+    /// Returns those that copy-diff can compare with a sink's table: their topic has all current results.
+    pub fn compared_results<'a>(&'a self, sink: &'a Sink) -> Vec<&'a String> {
+        let mut topics = match sink {
+            Sink::Nosql(store) if store.from.len() == 1 => store.from.iter().collect(),
+            _ => self.copied_results(sink),
+        };
+        let graph = self.graph();
+        topics.retain(|topic| graph.kind(topic) == TopicKind::Results && graph.origin(topic) == *topic);
+        if let Sink::Nosql(store) = sink {
+            let is_in_store_key = |name: &String| *name == store.pk || Some(name) == store.sk.as_ref();
+            topics.retain(|topic| self.topics[*topic].key.iter().all(is_in_store_key));
+        }
+        topics
+    }
+
+    /// Returns the consumer group that shows a sink's lag in its copied results.
     pub fn results_group(&self, sink: &Sink) -> String {
         format!("{}.results", self.sink_group(sink))
     }
@@ -310,9 +335,18 @@ impl Pipeline {
         let mut problems = Vec::new();
         for (index, sink) in self.sinks.iter().enumerate() {
             let Sink::Warehouse(warehouse) = sink else { continue };
-            let Some(lake) = self.lake(&warehouse.from) else { continue };
+            if !warehouse.results.is_empty() && (!warehouse.from.is_empty() || !warehouse.table.is_empty()) {
+                problems.push((
+                    format!("sinks[{index}].results"),
+                    "does not go with `from` or `table`".to_owned(),
+                ));
+            } else if self.copied_results(sink).len() < warehouse.results.len() {
+                let reason = "only PostgreSQL loads topics, and only those of queries; name a lake in `from`";
+                problems.push((format!("sinks[{index}].results"), reason.to_owned()));
+            }
 
-            if let Some(capture) = &lake.capture
+            if let Some(lake) = self.lake(&warehouse.from)
+                && let Some(capture) = &lake.capture
                 && !warehouse.is_redshift()
             {
                 let reason = format!("{} copies a capture; use `capture: {capture}` instead", lake.name);

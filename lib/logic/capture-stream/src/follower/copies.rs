@@ -87,4 +87,21 @@ pub trait Copies {
     fn commit(&mut self, topic: &str, state: &CopyState) -> fault::Result<()>;
     /// Discards what is not committed.
     fn abort(&mut self, topic: &str);
+
+    /// Whether readers can get the commits of several tables at once. Only then are the next methods called.
+    fn has_groups(&self) -> bool {
+        false
+    }
+    /// Keeps all following commits from the readers.
+    fn begin_group(&mut self) -> fault::Result<()> {
+        Ok(())
+    }
+    /// Shows them together.
+    fn commit_group(&mut self) -> fault::Result<()> {
+        Ok(())
+    }
+    /// Notes for each topic the time up to which its copy has the source, in milliseconds since 1970.
+    fn mark_fresh(&mut self, _times: &[(&str, u64)]) -> fault::Result<()> {
+        Ok(())
+    }
 }

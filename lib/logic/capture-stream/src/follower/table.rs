@@ -117,6 +117,36 @@ impl Table {
         if self.is_in_snapshot { Ok(()) } else { self.commit(copies) }
     }
 
+    /// Like [`Self::flush`], but the changes after `cut` go on waiting.
+    pub(super) fn flush_until(
+        &mut self,
+        cut: Position,
+        copies: &mut dyn Copies,
+        keep: KeepRejects,
+    ) -> fault::Result<()> {
+        let Some(taken) = &mut self.taken else { return Ok(()) };
+        if self.is_in_snapshot || taken.position.snapshot != cut.snapshot || taken.position <= cut {
+            return self.flush(copies, keep);
+        }
+
+        let later_count = usize::try_from(taken.position.number - cut.number).unwrap_or(usize::MAX);
+        if later_count >= self.pending.len() {
+            return Ok(());
+        }
+        let later = self.pending.split_off(self.pending.len() - later_count);
+        let last_position = std::mem::replace(&mut taken.position, cut);
+        let next_offset = std::mem::replace(&mut taken.offset, later[0].0);
+        self.flush(copies, keep)?;
+
+        if let Some(taken) = &mut self.taken {
+            taken.position = last_position;
+            taken.offset = next_offset;
+        }
+        self.pending_bytes = later.iter().map(|(_, value)| value.len()).sum();
+        self.pending = later;
+        Ok(())
+    }
+
     fn commit(&mut self, copies: &mut dyn Copies) -> fault::Result<()> {
         self.taken.iter().try_for_each(|state| copies.commit(&self.topic, state))?;
         (self.stored, self.is_in_snapshot) = (self.taken.clone(), false);

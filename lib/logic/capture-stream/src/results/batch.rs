@@ -52,6 +52,7 @@ pub(super) struct Batch {
     by_key: BTreeMap<String, Latest>,
     without_key: Vec<String>,
     pub(super) bytes: usize,
+    pub(super) message_count: u64,
 }
 
 impl Batch {

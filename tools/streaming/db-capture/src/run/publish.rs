@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use cleaner::{Cleaned, ColumnTrace};
-use cli::Error;
+use cli::{Context, Error};
 use streaming_records::{Position, SourceColumns};
 
 use super::snapshot::Snapshot;
@@ -28,14 +28,48 @@ impl Run<'_> {
         columns: &SourceColumns,
         next: Position,
     ) -> cli::Result<Publisher> {
-        let cleaned_columns = self.job.cleaned_columns(self.rules(name), columns)?;
+        // A query learns in each run whether a collation has changed.
+        let is_queried = self.job.pipeline.graph().is_queried(topic);
+        let cleaned_columns = self.announced_columns(name, columns, is_queried)?;
         let stream_name = self.job.stream_name();
-        match &self.one_table {
-            Some(one_table) => {
-                Publisher::declared(stream_name, Rc::clone(&one_table.topic), &cleaned_columns, next)
-            }
-            None => Ok(Publisher::captured(stream_name, topic, &cleaned_columns, next)),
+        if let Some(one_table) = &self.one_table {
+            return Publisher::declared(stream_name, Rc::clone(&one_table.topic), &cleaned_columns, next);
         }
+
+        let mut publisher = Publisher::captured(stream_name, topic, &cleaned_columns, next);
+        if is_queried {
+            publisher.announce(&cleaned_columns)?;
+        }
+        Ok(publisher)
+    }
+
+    /// Returns the columns that readers are told. Only queries need the collations.
+    fn announced_columns(
+        &self,
+        name: &str,
+        columns: &SourceColumns,
+        has_collations: bool,
+    ) -> cli::Result<SourceColumns> {
+        let mut columns = columns.clone();
+        if has_collations {
+            columns.collations = self.source.collations(name).context(&self.source.context)?;
+        }
+        self.job.cleaned_columns(self.rules(name), &columns)
+    }
+
+    /// Returns the columns for the start of a snapshot, or after a migration. A query may be added later, so a capture
+    /// always names the collations. A source would repeat them in each message.
+    pub(super) fn new_columns(
+        &self,
+        name: &str,
+        topic: &str,
+        columns: &SourceColumns,
+    ) -> cli::Result<SourceColumns> {
+        self.announced_columns(
+            name,
+            columns,
+            self.one_table.is_none() || self.job.pipeline.graph().is_queried(topic),
+        )
     }
 
     /// Publishes the changes that the log has given, and suspends the tables that it cannot follow further.
@@ -118,7 +152,7 @@ impl Run<'_> {
         ColumnTrace::check(rules, columns, earlier)?;
         self.approve_columns(name, columns)?;
 
-        let cleaned_columns = self.job.cleaned_columns(rules, columns)?;
+        let cleaned_columns = self.new_columns(name, &self.tables[name].state.topic, columns)?;
         if let Some(publisher) = &mut self.table(name).publisher {
             publisher.announce(&cleaned_columns)?;
         }

@@ -1,6 +1,6 @@
 //! Keeps a table for each table of a capture, or for the results of each query.
 //!
-//! The table `bareplane_copies` says which tables are the capture's, and has their states. A snapshot is collected in a
+//! The table `bareplane_copies` says which tables are the capture's, and has their states and their freshness. A snapshot is collected in a
 //! staging table. It then replaces the rows in one transaction, so that the table keeps its readers, grants and views.
 
 mod rows;
@@ -94,7 +94,9 @@ struct Tables {
     ledger: String,
     owner: String,
     snapshots: BTreeMap<String, Snapshot>,
+    /// Whether the work on one table is under way. Inside a group, that is a savepoint.
     is_in_transaction: bool,
+    is_in_group: bool,
 }
 
 struct Snapshot {
@@ -130,8 +132,15 @@ impl Tables {
         };
         let (quoted, owner) = (quote_identifier(&schema), quote_literal(owner));
         let ledger = format!("{quoted}.bareplane_copies");
-        let tables =
-            Self { session, schema, ledger, owner, snapshots: BTreeMap::new(), is_in_transaction: false };
+        let tables = Self {
+            session,
+            schema,
+            ledger,
+            owner,
+            snapshots: BTreeMap::new(),
+            is_in_transaction: false,
+            is_in_group: false,
+        };
         // `IF NOT EXISTS` would need the privilege to create them.
         if tables.value(&format!("pg_catalog.to_regnamespace({})", quote_literal(&quoted)))?.is_none() {
             tables.run(&format!("CREATE SCHEMA {quoted}"))?;
@@ -139,6 +148,19 @@ impl Tables {
         if tables.value(&regclass(&tables.ledger))?.is_none() {
             tables.run(&format!(
                 "CREATE TABLE {} (name text PRIMARY KEY, capture text NOT NULL, storage oid, state text)",
+                tables.ledger
+            ))?;
+        }
+        if !tables
+            .session
+            .describe_table(&format!("{}.bareplane_copies", tables.schema))
+            .context(CONTEXT)?
+            .columns
+            .iter()
+            .any(|it| it.name == "fresh_at")
+        {
+            tables.run(&format!(
+                "ALTER TABLE {} ADD COLUMN IF NOT EXISTS fresh_at timestamptz",
                 tables.ledger
             ))?;
         }
@@ -155,11 +177,17 @@ impl Tables {
 
     fn begin(&mut self) -> cli::Result<()> {
         self.is_in_transaction = true;
+        if self.is_in_group {
+            return self.run("SAVEPOINT one_table").map(drop);
+        }
         self.session.begin().context(CONTEXT)
     }
 
     fn end(&mut self) -> cli::Result<()> {
         self.is_in_transaction = false;
+        if self.is_in_group {
+            return self.run("RELEASE one_table").map(drop);
+        }
         self.session.commit().context(CONTEXT)
     }
 
@@ -367,9 +395,48 @@ impl Copies for Tables {
     /// The next snapshot replaces the staging table.
     fn abort(&mut self, topic: &str) {
         self.snapshots.remove(topic);
-        if std::mem::take(&mut self.is_in_transaction) {
-            // If this fails, so does the check of the connection.
+        if !std::mem::take(&mut self.is_in_transaction) {
+            return;
+        }
+        // If this fails, so does the check of the connection.
+        if self.is_in_group {
+            _ = self.run("ROLLBACK TO one_table; RELEASE one_table");
+        } else {
             _ = self.session.roll_back();
         }
+    }
+
+    fn has_groups(&self) -> bool {
+        true
+    }
+
+    fn begin_group(&mut self) -> cli::Result<()> {
+        self.is_in_group = true;
+        self.session.begin().context(CONTEXT)
+    }
+
+    fn commit_group(&mut self) -> cli::Result<()> {
+        // The commit of a failed transaction would pass, as a rollback.
+        self.check_connection()?;
+        self.is_in_group = false;
+        self.session.commit().context(CONTEXT)
+    }
+
+    fn mark_fresh(&mut self, times: &[(&str, u64)]) -> cli::Result<()> {
+        if times.is_empty() {
+            return Ok(());
+        }
+        let rows: Vec<_> = times
+            .iter()
+            .map(|(topic, time_ms)| format!("({}, {time_ms})", quote_literal(&copy_name(topic))))
+            .collect();
+        self.run(&format!(
+            "UPDATE {} SET fresh_at = pg_catalog.to_timestamp(time_ms / 1000.0) FROM (VALUES {}) AS times (copy, time_ms)
+             WHERE name = copy AND capture = {}",
+            self.ledger,
+            rows.join(", "),
+            self.owner
+        ))
+        .map(drop)
     }
 }

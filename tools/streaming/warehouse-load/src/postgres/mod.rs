@@ -167,7 +167,7 @@ fn declared_columns() -> cli::Result<Option<SourceColumns>> {
 }
 
 /// Describes a table that is yet to be created.
-fn missing_table(session: &Session, name: &str) -> database::Result<Target> {
+pub(crate) fn missing_table(session: &Session, name: &str) -> database::Result<Target> {
     let (schema, table) = match name.split_once('.') {
         Some((schema, table)) => (Some(schema.to_owned()), table),
         None => (session.query("SELECT pg_catalog.current_schema()")?.concat().pop().flatten(), name),

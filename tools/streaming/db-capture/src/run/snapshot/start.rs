@@ -226,7 +226,7 @@ impl Run<'_> {
         let columns: &SourceColumns = &rows.columns;
         let mut publisher = self.new_publisher(name, topic, columns, Position::default())?;
         publisher.start_snapshot(id);
-        publisher.announce(&self.job.cleaned_columns(self.rules(name), columns)?)?;
+        publisher.announce(&self.new_columns(name, topic, columns)?)?;
 
         self.forget_keys(name);
         let truncate = match self.job.source.map(|source| source.mode) {
