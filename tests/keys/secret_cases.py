@@ -383,7 +383,7 @@ EXEMPT = {
     "it is text in the document, which must have only certificates": ["platform cluster.oidc.ca"],
     "it is read only after a broker has responded, by the same group of options as in kafka-relay or lake-sink": [
         *(f"{tool} {name}" for tool in ("db-capture", "lake-sink", "stream-agg") for name in SCHEMAS),
-        *(f"copy-diff {name}" for name in AWS_LOGIN | CATALOG),
+        *(f"{tool} {name}" for tool in ("copy-diff", "kafka-topics") for name in AWS_LOGIN | CATALOG),
     ],
     "it is read only after Zabbix has taken values, by the same group of options as in zbx-sync": [
         f"zbx-send {name}" for name in ("--header", "--password", "--token")

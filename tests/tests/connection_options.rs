@@ -15,7 +15,7 @@ const EXCEPTIONS: &[(&[&str], &str)] = &[
     (&["bmc-control"], "takes each BMC's certificate from the document, and reaches it without a proxy"),
     (&["fluent-out"], "speaks the forward protocol, which has TLS but no HTTP proxy"),
     (
-        &["db-capture", "kafka-lag", "kafka-relay", "kafka-topics", "record-clean", "stream-agg"],
+        &["db-capture", "kafka-lag", "kafka-relay", "record-clean", "stream-agg"],
         "connects with librdkafka and its properties",
     ),
     (

@@ -37,7 +37,7 @@ run_dag 0
 assert_table 'day, trim_scale(total) FROM revenue' 'SELECT day, trim_scale(sum(amount)) FROM orders GROUP BY 1'
 assert_table 'country, orders FROM countries' 'SELECT country, count(*) FROM orders JOIN customers c ON c.id = customer GROUP BY 1'
 assert_table 'id FROM overdue' 'SELECT id FROM orders WHERE NOT paid AND day < current_date - 30'
-[[ $(grep -c '<svg' shop.html) = 3 && $(warehouse 'TABLE customers') != *secret* ]] || fail "a chart is missing, or a hidden column is not"
+[[ $(grep -c '<svg' shop.html) = 2 && $(warehouse 'TABLE customers') != *secret* ]] || fail "a chart is missing, or a hidden column is not"
 expect 0 copy-diff pipeline.yaml
 assert_records 'length == 13 and all(.status == "pass")'
 proved "one document of $(wc -l <pipeline.yaml) lines leads to copies, results and a page, which are all proven"

@@ -20,7 +20,8 @@ pg 'CREATE TABLE users (id int PRIMARY KEY, name text, city text, password text)
 
 HIDDEN=password QUERY=names
 describe() {
-  local server=postgres://app@127.0.0.1:$(cat pg/port)
+  local server
+  server=postgres://app@127.0.0.1:$(cat pg/port)
   cat >new.yaml <<END
 version: 1
 name: shop
@@ -109,7 +110,7 @@ spark_server_down && rm requests statuses && spark_server_up
 change_users && expect 0 run_all
 assert_everywhere "marker-$USERS-"
 expect 0 differing_copies
-[ "$(xargs <"$OUT")" = 'lake/users warehouse/users' ] || fail "only the table with hidden columns may differ"
+[ "$(sort "$OUT" | xargs)" = 'copy/users warehouse/users' ] || fail "only the table with hidden columns may differ"
 [ "$(warehouse 'SELECT id, name, city FROM users ORDER BY 1')" = "$(pg 'SELECT id, name, city FROM users ORDER BY 1')" ] || fail "the copy differs"
 [ "$(warehouse 'SELECT city, names FROM reports.names ORDER BY 1')" = "$(pg "SELECT city, string_agg(name, ' ' ORDER BY name COLLATE \"C\") FROM users GROUP BY 1 ORDER BY 1")" ] ||
   fail "the results differ"

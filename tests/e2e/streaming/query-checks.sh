@@ -35,7 +35,7 @@ assert_plan() {
 assert_plan 'SELECT town FROM offers' warn 'not analysed'
 export SPARK_SUBMIT=$WORK/spark-client
 assert_plan 'SELECT town FROM offers' fail 'town'
-assert_plan 'SELECT city FROM offers WHERE' fail 'PARSE_SYNTAX_ERROR'
+assert_plan 'SELECT city FROM offers WHERE id =' fail 'PARSE_SYNTAX_ERROR'
 assert_plan 'SELECT city FROM ofers' fail 'no table for ofers'
 assert_plan 'SELECT id FROM offers' fail 'lack city'
 assert_plan 'SELECT max(name) AS city FROM (SELECT upper(city) AS name FROM offers)' fail 'sorts offers.city'

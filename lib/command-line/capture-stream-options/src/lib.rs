@@ -3,6 +3,8 @@
 use capture_stream::{Count, Observer};
 use cli::MetricsArgs;
 
+pub use capture_stream::{copy_name, warehouse_column};
+
 /// Writes messages to standard error, and counts to the file of `--metrics`.
 pub struct Console<'a> {
     /// `None` if another part of the run writes that file.

@@ -8,12 +8,11 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use capture_stream::copy_name;
+use capture_stream_options::copy_name;
 use cli::{Context, Error};
 use database::{Url, WaitPolicy};
 use database_options::UrlText;
-use lake::iceberg::{Catalog, RowRange, Table};
-use lake_options::{Access, Location};
+use lake_options::{Access, Catalog, Location, RowRange, Table};
 use pipeline::{SecretRef, Sink};
 use process::StopSignal;
 use streaming_records::{KeyBound, KeyRange};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use capture_stream::{copy_name, warehouse_column};
+use capture_stream_options::{copy_name, warehouse_column};
 use cli::Context;
 use database::load::{Session, quote_identifier, quote_literal};
 use database::{Batch, ReadOptions, Reader};

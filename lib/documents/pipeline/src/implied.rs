@@ -123,7 +123,7 @@ page: {url: 'file:shop.html', charts: [{title: Totals, sql: SELECT * FROM totals
 dbt: {project: models}
 ";
     const LONG: &str = "topics:
-  orders: {config: {cleanup.policy: delete, max.message.bytes: 16777216}}
+  orders: {config: {cleanup.policy: delete, max.message.bytes: '16777216'}}
   totals: {key: [day]}
 queries: [{name: totals, key: [day], from: {orders: {}}, to: totals, sql: 'SELECT day, sum(n) FROM orders GROUP BY 1'}]
 sinks:

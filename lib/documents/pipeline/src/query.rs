@@ -339,7 +339,7 @@ impl Pipeline {
         let mut report =
             |key: &str, reason: &str| problems.push((format!("queries[{index}].{key}"), reason.to_owned()));
         if query.from.is_empty() {
-            report("from", "a query needs at least one topic");
+            report("from", "a query needs at least one topic, here or after SELECT … FROM in its `sql`");
         }
         if !query.key.is_empty() && self.topics.get(&query.to).is_some_and(|topic| topic.key != query.key) {
             report("key", "its topic has another `key`; leave one out");

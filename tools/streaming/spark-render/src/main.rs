@@ -122,7 +122,7 @@
 //!
 //! - `MySQL`, a collation that ignores case: `=`, `IN`, joins, `GROUP BY` and `DISTINCT` work, but no order and no search such as
 //!   `LIKE`. The job stops at a character that Spark would compare otherwise; it takes ASCII, accents, Greek, Russian, Han and
-//!   Hangul, but not æ, ø, ł, an emoji, or in `general_ci` ß. The collations of single languages are refused
+//!   Hangul, but no emoji, no ligature or stroked letter, and in `general_ci` no sharp s. The collations of single languages are refused
 //! - PostgreSQL, a locale other than C, or an enum: all works but the order. `char(N)` and `citext` can be compared, but not searched
 //! - lookups are compared like the other tables; the messages of NiFi and of other programs, and events, by their bytes
 //!

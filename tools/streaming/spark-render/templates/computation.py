@@ -21,7 +21,7 @@ EXACT_DECIMALS = {"spark.sql.decimalOperations.allowPrecisionLoss": "false"}
 MIN_SCALE = 9
 SCALE_STEP = 3
 MAX_DIGITS = 38
-ALL_COLUMNS = re.compile(r"(?i)(\b(select|distinct|all)|,|\.|(?<!count)\()\s*\*|\*/\s*\*|\bnatural\b")
+ALL_COLUMNS = re.compile(r"(?i)(\b(select|distinct|all)|,|\.|(?<!count)\()\s*\*|\*/\s*\*|\b(natural|table|pivot|unpivot)\b|\|>|^\s*from\b")
 DECLARED_COLUMNS = {name: table["columns"] for name, table in STEP["from"].items()}
 
 

@@ -63,7 +63,7 @@ fn finding(check: &str, status: Status) -> String {
 fn healthy_output(name: &str) -> Vec<String> {
     let units = "haproxy.service keepalived.service zabbix-agent.service bareplane-backup.timer bareplane-checks.timer \
         bareplane-heartbeat.timer bareplane-renewal.timer bareplane-logs-journal.service bareplane-logs-pods.service \
-        bareplane-logs-metadata.service bareplane-approver.service";
+        bareplane-logs-audit.service bareplane-logs-metadata.service bareplane-approver.service";
     let age = |(name, age_s): (&str, u64)| FileAge { name: name.into(), age_s };
     let sample = |(name, value): (&str, u64)| Sample { name: name.into(), value };
     let text = match name {
