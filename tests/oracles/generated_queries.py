@@ -76,7 +76,7 @@ def statements(seed, system, number):
         yield f"UPDATE shops SET city = {dice.randrange(6)} WHERE id = {dice.randrange(10)}"
         yield f"DELETE FROM items WHERE shop = {dice.randrange(12)} OR units > 395"
         if system == "pg":
-            yield f"UPDATE items SET price = 0.00000000012 WHERE id = {ROW_COUNT + 20 * number + 19}"
+            yield f"UPDATE items SET price = 1234567.000000000003 WHERE id = {ROW_COUNT + 20 * number + 19}"
 
 
 def source_rows(system, sql):

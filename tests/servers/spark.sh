@@ -82,6 +82,7 @@ need_spark_jars() {
 jars_in() { find "$@" -name '*.jar' | paste -sd,; }
 
 # spark_server_up: starts one JVM for many jobs, since its start takes most of the time. $WORK/spark-client stands for spark-submit.
+# shellcheck disable=SC2120 # a benchmark passes options
 spark_server_up() {
   mkfifo "$WORK"/{requests,statuses}
   cat >"$WORK/spark-server.py" <<'END'
@@ -106,6 +107,6 @@ status=\$(timeout 600 cat $WORK/statuses)
 cut -c1-600 $WORK/job.log | head -n 30 >&2
 exit "\${status:-3}"
 END
-  spark_submit "$WORK/submit" && job env -C "$WORK" ./submit --conf spark.log.level=ERROR spark-server.py >"$WORK/spark.log" 2>&1 && SPARK_JOB=$JOB
+  spark_submit "$WORK/submit" && job env -C "$WORK" ./submit --conf spark.log.level=ERROR "$@" spark-server.py >"$WORK/spark.log" 2>&1 && SPARK_JOB=$JOB
 }
 spark_server_down() { [ -z "${SPARK_JOB:-}" ] || end_job "$SPARK_JOB"; }

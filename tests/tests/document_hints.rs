@@ -13,12 +13,13 @@ use crate::common;
 /// Values that are wrong for most keys.
 const SLIPS: &str = r#"[60, 1.30, 25, true, "yes", "*", "*.lan", "!x", "a: b", "Web_1", "_7", "v1.2.3", "127.0.0.1/8", "9100", "trim a"]"#;
 /// Problems of a well-formed value that does not fit the rest of the document. Advice cannot foresee them.
-const CONFLICTS: [&str; 9] = [
+const CONFLICTS: [&str; 10] = [
     "no topic",
     "no database",
     "no capture",
     "; it has: ",
     "no lake",
+    "no warehouse",
     "no entry of addons",
     "no host is called",
     "no host has the role",

@@ -114,12 +114,14 @@ impl Planner<'_> {
         steps.extend(self.dbt_step());
         steps.push(self.lag_step(&steps));
         steps.extend(self.page_step(&steps));
-        steps.extend(self.result_verifier_steps(&steps));
+        let verifiers = self.result_verifier_steps(&steps);
         for sink in &self.pipeline.sinks {
             if let Sink::Lake(lake) = sink {
                 self.add_maintenance(lake, &mut steps);
             }
         }
+        // No task may wait for these, since most runs skip them.
+        steps.extend(verifiers);
         steps
     }
 
@@ -617,6 +619,24 @@ mod tests {
         let keys_step = find_step(&steps, "keys.P");
         let into = "nosql-put --messages --pipeline /p.yaml --step keys";
         assert!(keys_step.commands[0].ends_with(&argv("--state /s/keys.P.state --into", [into])));
+    }
+
+    #[test]
+    fn dbt_follows_the_warehouses_and_nothing_waits_for_the_daily_comparison() {
+        let steps = steps_of(
+            "version: 1
+name: shop
+databases: {shop: {url: 'postgres://app@db/shop'}}
+kafka: {brokers: ['kafka:9092']}
+captures: [{name: database, from: shop, tables: ['*']}]
+queries: [{name: ids, key: [id], sql: SELECT id FROM orders}]
+sinks: [{kind: lake, name: lake, url: 'file:lake', retain: 7d}, {kind: warehouse, name: dwh, url: 'postgres://app@dwh/dwh'}]
+dbt: {project: /dbt}",
+        );
+        assert_eq!(find_step(&steps, DBT_ID).upstream, ["dwh", "dwh-results"]);
+        assert!(find_step(&steps, "check.lag").upstream.contains(&DBT_ID.to_owned()));
+        assert_eq!(find_step(&steps, "verify.lake-results.results").upstream, ["lake-results"]);
+        assert!(!steps.iter().flat_map(|step| &step.upstream).any(|id| id.ends_with(".results")));
     }
 
     #[test]

@@ -55,7 +55,8 @@ def measure_scales(rows: DataFrame, columns: list[str]) -> dict[str, int]:
 
     if not columns:
         return {}
-    texts = f.from_json("value", t.StructType([t.StructField(column, t.StringType()) for column in columns]))
+    # from_json would round a long number.
+    texts = f.try_parse_json("value").try_cast("map<string,string>")
     longest = rows.select(f.explode(f.array(texts)).alias("row")).agg(*(f.max(scale_of(f.col("row")[column])) for column in columns)).collect()[0]
     return {column: max(MIN_SCALE, -(-(digits or 0) // SCALE_STEP) * SCALE_STEP) for column, digits in zip(columns, longest, strict=True)}
 

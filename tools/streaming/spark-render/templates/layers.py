@@ -60,7 +60,7 @@ class Layers:
 
     def newest(self, frames: list[DataFrame]) -> DataFrame:
         if not frames:
-            return self.checkpoint.spark.createDataFrame([], self.schema.toNullable())
+            return self.checkpoint.spark.range(1).select(*(f.lit(None).cast(field.dataType).alias(field.name) for field in self.schema)).limit(0)
         if len(frames) == 1:
             return frames[0]
         numbered = (frame.select(self.key, f.struct(*self.schema.names).alias("row"), f.lit(number).alias("number")) for number, frame in enumerate(frames))

@@ -20,6 +20,7 @@ from table_snapshots import SourceSnapshots
 
 STORED_ROWS = "id string, value string, lacks array<string>, snapshot long, partition int"
 LONG_NUMBER = r'(?<!\\)":(-?[\d.]{40,})(?=[,}])'
+NUMBER_KEY = r'^\{"\w+":(-?\d{1,18})\}$'
 # The results are computed from all rows once more than this share has changed, and at least this many.
 MAX_CHANGED_SHARE = 0.25
 MIN_CHANGED_ROWS = 10_000
@@ -30,23 +31,37 @@ def fields_of(text: Column) -> Column:
     return f.try_parse_json(text).try_cast("map<string,variant>")
 
 
+def computed_once(rows: DataFrame, **columns: Column) -> DataFrame:
+    """Adds columns. The generator keeps the optimizer from repeating them in each expression that uses them."""
+    return rows.select("*", f.inline(f.array(f.struct(*(column.alias(name) for name, column in columns.items())))))
+
+
 def read_changes(messages: DataFrame) -> DataFrame:
     """Returns the versions of rows in the records of a capture. A deleted one has no `value`."""
     # A variant would make a double of a longer number.
-    record = f.explode(f.array(fields_of(f.regexp_replace(f.col("value").cast("string"), LONG_NUMBER, '":"$1"'))))
-    records = messages.select("offset", f.map_keys(fields_of(f.col("key").cast("string"))).alias("names"), record.alias("record"))
-    before, after = (f.col("record")[name].try_cast("map<string,variant>") for name in ("before", "after"))
+    text = f.regexp_replace(f.col("value").cast("string"), LONG_NUMBER, '":"$1"')
+    records = computed_once(messages.select("offset", f.col("key").cast("string"), "value"), record=f.try_parse_json(text))
+    sides = {name: f.to_json(f.try_variant_get("record", f"$.{name}", "variant")) for name in ("before", "after")}
+    records = computed_once(records, **sides, unchanged=f.try_variant_get("record", "$.unchanged", "array<string>"))
+    before, after = (f.when(f.col(name).startswith("{"), f.col(name)) for name in sides)
+    names = f.map_keys(fields_of(f.col("key")))
 
-    def version(row: Column, value: Column) -> Column:
+    def id_of(row: Column) -> Column:
         # A table without a key has only snapshots.
-        key = f.coalesce(f.to_json(f.transform("names", lambda name: row[name])), f.col("offset").cast("string"))
-        return f.struct(key.alias("id"), value.alias("value"))
+        return f.coalesce(f.to_json(f.transform(names, lambda name: fields_of(row)[name])), f.col("offset").cast("string"))
 
-    old, new = version(before, f.lit(None).cast("string")), version(f.coalesce(after, before), f.to_json(after))
-    has_moved = after.isNotNull() & f.forall("names", lambda name: f.map_contains_key(before, name)) & (old["id"] != new["id"])
-    unchanged = f.coalesce(f.col("record")["unchanged"].try_cast("array<string>"), f.array())
-    rows = records.where(before.isNotNull() | after.isNotNull())
-    versions = rows.select(f.inline(f.when(has_moved, f.array(old, new)).otherwise(f.array(new))), unchanged.alias("lacks"), "offset")
+    def version(row_id: Column, value: Column) -> Column:
+        return f.struct(row_id.alias("id"), value.alias("value"))
+
+    old = version(id_of(before), f.lit(None).cast("string"))
+    new = version(id_of(f.coalesce(after, before)), after)
+    has_moved = after.isNotNull() & f.forall(names, lambda name: f.map_contains_key(fields_of(before), name)) & (old["id"] != new["id"])
+    # Most records are of this kind, which needs no further parsing.
+    has_plain_key = before.isNull() & f.col("key").rlike(NUMBER_KEY)
+    plain = version(f.regexp_replace("key", NUMBER_KEY, "[$1]"), after)
+    found = f.when(has_plain_key, f.array(plain)).when(before.isNotNull() & has_moved, f.array(old, new)).otherwise(f.array(new))
+
+    versions = records.where(before.isNotNull() | after.isNotNull()).select(f.inline(found), f.coalesce("unchanged", f.array()).alias("lacks"), "offset")
     return versions.withColumns({"snapshot": f.lit(0).cast("long"), "partition": f.lit(0)})
 
 
@@ -75,10 +90,13 @@ def follow(earlier: Column, later: Column) -> Column:
 
 
 def apply_versions(rows: DataFrame, versions: DataFrame) -> DataFrame:
-    ids = versions.select("id")
+    ids = versions.persist().select("id")
     history = rows.join(ids, "id", "semi").withColumn("offset", f.lit(-1)).unionByName(versions).groupBy("id")
-    in_order = f.array_sort(f.collect_list(f.struct("offset", "value", "lacks")))
-    last = f.aggregate(in_order, f.lit(None).cast("struct<value:string,lacks:array<string>>"), follow)
+    if versions.where(f.size("lacks") > 0).isEmpty():
+        last = f.max_by(f.struct("value", "lacks"), "offset")
+    else:
+        in_order = f.array_sort(f.collect_list(f.struct("offset", "value", "lacks")))
+        last = f.aggregate(in_order, f.lit(None).cast("struct<value:string,lacks:array<string>>"), follow)
     origin = f.max(f.struct("snapshot", "offset", "partition")).alias("origin")
     changed = history.agg(last.alias("last"), origin).select("id", "last.*", "origin.snapshot", "origin.partition").where("value is not null")
     return rows.join(ids, "id", "anti").unionByName(changed)
@@ -178,7 +196,7 @@ class Tables:
     def apply_to_keys(self, name: str, table: dict[str, Any], messages: DataFrame) -> None:
         """Reads and writes only the rows that the messages name."""
         layers = self.layers(STEP["from"][name]["topic"])
-        keys = Keys(self.versions(name, messages).select("id"))
+        keys = Keys(self.versions(name, messages).persist().select("id"))
         before = layers.find(keys).fillna({"snapshot": 0}).persist()
         table["layers"] = layers.add(keys.as_changes(self.apply_messages(name, table, before, messages)), keys.count)
 
