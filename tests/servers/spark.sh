@@ -103,7 +103,7 @@ END
 while [ "\${1%.py}" = "\$1" ]; do shift; done
 exec 9>$WORK/client.lock && flock 9
 echo "\$@" >$WORK/requests
-status=\$(timeout 600 cat $WORK/statuses)
+status=\$(timeout ${SPARK_JOB_SECONDS:-600} cat $WORK/statuses)
 cut -c1-600 $WORK/job.log | head -n 30 >&2
 exit "\${status:-3}"
 END
