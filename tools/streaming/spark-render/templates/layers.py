@@ -19,12 +19,17 @@ MAX_ROWS_OF_ONE_TASK = 200_000
 LAYER_SETTINGS = {"spark.sql.parquet.pushdown.inFilterThreshold": str(MAX_LISTED_KEYS)}
 
 
+def settled(rows: DataFrame) -> DataFrame:
+    """Computes rows now. Unlike cached ones they lose their plan, which Spark would otherwise walk for each later step."""
+    return rows.localCheckpoint()
+
+
 class Keys:
     """The distinct values of a frame's only column."""
 
     def __init__(self, frame: DataFrame) -> None:
         self.name = frame.columns[0]
-        self.frame = frame.distinct().persist()
+        self.frame = settled(frame.distinct())
         self.listed = [key for (key,) in self.frame.limit(MAX_LISTED_KEYS + 1).collect()]
         self.count = len(self.listed) if len(self.listed) <= MAX_LISTED_KEYS else self.frame.count()
 

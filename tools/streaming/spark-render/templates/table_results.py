@@ -7,7 +7,7 @@ from typing import Any
 from common import NAME, add_counts, publish_offsets
 from computation import DECLARED_COLUMNS, Computation, measure_scales, read_used, unbounded_columns
 from increments import WEIGHT, Grouping, net
-from layers import Keys, Layers
+from layers import Keys, Layers, settled
 from plans import plan_of
 from pyspark.errors import ArithmeticException
 from pyspark.sql import DataFrame, SparkSession
@@ -150,10 +150,10 @@ class TableQuery:
             return [Grouping(self.spark, plan_of(frame)).rows() for frame in frames]
 
         stored = self.groups(grouping, self.checkpoint.state["published"]["groups"])
-        changes = net(rows_of(added), rows_of(removed)).persist()
+        changes = settled(net(rows_of(added), rows_of(removed)))
         keys = Keys(changes.select(grouping.identity()))
-        before = stored.find(keys).persist()
-        after = grouping.combine(before.select("value.*").unionByName(grouping.as_groups(changes))).persist()
+        before = settled(stored.find(keys))
+        after = settled(grouping.combine(before.select("value.*").unionByName(grouping.as_groups(changes))))
         if grouping.loses_extreme(changes, before, after):
             return None
 
@@ -165,10 +165,10 @@ class TableQuery:
 
     def change_results(self, added: list[DataFrame], removed: list[DataFrame]) -> dict[str, Any] | None:
         stored = self.stored(self.checkpoint.state["published"])
-        changes = net(list(map(as_messages, added)), list(map(as_messages, removed))).persist()
+        changes = settled(net(list(map(as_messages, added)), list(map(as_messages, removed))))
         keys = Keys(changes.select("key"))
         weighted = changes.unionByName(stored.find(keys).withColumn(WEIGHT, f.lit(1)))
-        after = weighted.groupBy("key", "value").agg(f.sum(WEIGHT).alias(WEIGHT)).where(f.col(WEIGHT) != 0).persist()
+        after = settled(weighted.groupBy("key", "value").agg(f.sum(WEIGHT).alias(WEIGHT)).where(f.col(WEIGHT) != 0))
         if after.groupBy("key").agg(f.count("*").alias("versions"), f.max(WEIGHT).alias("most")).where("versions > 1 or most != 1").first():
             return None
 

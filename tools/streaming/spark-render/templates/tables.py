@@ -6,7 +6,7 @@ from typing import Any
 from columns import column_types, newest_columns, spark_notation
 from common import NAME
 from computation import DECLARED_COLUMNS
-from layers import Keys, Layers
+from layers import Keys, Layers, settled
 from marks import header_text, last_marks, position_word, snapshot_id
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as f
@@ -90,7 +90,7 @@ def follow(earlier: Column, later: Column) -> Column:
 
 
 def apply_versions(rows: DataFrame, versions: DataFrame) -> DataFrame:
-    ids = versions.persist().select("id")
+    ids = versions.select("id")
     history = rows.join(ids, "id", "semi").withColumn("offset", f.lit(-1)).unionByName(versions).groupBy("id")
     if versions.where(f.size("lacks") > 0).isEmpty():
         last = f.max_by(f.struct("value", "lacks"), "offset")
@@ -146,7 +146,7 @@ class Tables:
         layers = self.layers(topic)
         changed = layers.read(undo["path"])
         before = changed.where("value is not null")
-        after = layers.find(Keys(changed.select("id"))).persist()
+        after = settled(layers.find(Keys(changed.select("id"))))
         return before, after, self.rows(topic).join(changed.select("id"), "id", "anti").unionByName(before)
 
     def as_computed(self) -> dict[str, Any]:
@@ -165,7 +165,7 @@ class Tables:
         for path in {f"{layers.directory}/{name}" for name in self.checkpoint.names(layers.directory)} - used:
             self.checkpoint.remove(path)
 
-    def versions(self, name: str, messages: DataFrame) -> DataFrame:
+    def read_versions(self, name: str, messages: DataFrame) -> DataFrame:
         table = STEP["from"][name]
         if table["kind"] == "changes":
             return read_changes(messages)
@@ -179,13 +179,13 @@ class Tables:
     def apply_messages(self, name: str, table: dict[str, Any], rows: DataFrame, messages: DataFrame) -> DataFrame:
         """Returns the rows after the messages."""
         if not STEP["from"][name].get("is_source_table") or STEP["from"][name]["kind"] == "changes":
-            return apply_versions(rows, self.versions(name, messages))
+            return apply_versions(rows, settled(self.read_versions(name, messages)))
 
         snapshots = SourceSnapshots(table)
         if STEP["from"][name]["kind"] == "snapshots":
             rows, messages = snapshots.read_unmarked(rows, messages)
         rows, messages = snapshots.read_marks(rows, messages)
-        rows = apply_versions(rows, self.versions(name, messages))
+        rows = apply_versions(rows, settled(self.read_versions(name, messages)))
 
         if snapshots.find_complete(self.topics.offsets(STEP["from"][name]["topic"], "latest"), table["is_whole"]):
             table["is_whole"] = True
@@ -196,9 +196,12 @@ class Tables:
     def apply_to_keys(self, name: str, table: dict[str, Any], messages: DataFrame) -> None:
         """Reads and writes only the rows that the messages name."""
         layers = self.layers(STEP["from"][name]["topic"])
-        keys = Keys(self.versions(name, messages).persist().select("id"))
-        before = layers.find(keys).fillna({"snapshot": 0}).persist()
-        table["layers"] = layers.add(keys.as_changes(self.apply_messages(name, table, before, messages)), keys.count)
+        versions = settled(self.read_versions(name, messages))
+        keys = Keys(versions.select("id"))
+        before = settled(layers.find(keys).fillna({"snapshot": 0}))
+        is_of_source = STEP["from"][name].get("is_source_table")
+        after = self.apply_messages(name, table, before, messages) if is_of_source else apply_versions(before, versions)
+        table["layers"] = layers.add(keys.as_changes(after), keys.count)
 
         undo = table.get("undo")
         changed_count = keys.count + (undo["rows"] if undo else 0)
