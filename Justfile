@@ -47,7 +47,7 @@ new area tool *kind:
     cargo xtask docs
 
 # Run every benchmark
-bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
+bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-volumes bench-stream bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
 
 # Benchmark load balancing against the setup of kubeadm's guide (root)
 bench-ha *args:
@@ -72,6 +72,10 @@ bench-cluster *args:
 # Benchmark upgrade, renewal, reconfiguration, reboot and restore against the procedures of the Kubernetes docs (root)
 bench-cluster-operations *args:
     tests/bench/cluster-operations {{args}}
+
+# Time the backups of volumes beside plain restic (root)
+bench-volumes *args:
+    tests/bench/volumes {{args}}
 
 # Count the requests that fail when hosts of the whole platform do (root)
 bench-host-failures:

@@ -11,7 +11,8 @@ cluster:
     keep: 9
     schedule: hourly
     offsite: {url: /mnt/copies, recipients_file: /etc/copies.pub, keep: 5}
-network: {node_cidrs: [192.0.2.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16}
+network: {node_cidrs: [192.0.2.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16,
+  dns: {forwarders: [192.0.2.53], zones: {corp.example: [192.0.2.54]}}}
 hosts:
   - {name: cp1, roles: [control-plane, worker], ip: 192.0.2.21, bmc: {address: 192.0.2.121, user: admin, legacy_ciphers: true}}
   - name: w1

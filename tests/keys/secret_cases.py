@@ -134,6 +134,7 @@ def option_cases() -> list[Case]:
     groups = [
         of_command(f"{here}backup-store list @ $DOCUMENT", TLS, document=backups),
         of_command(f"{here}backup-store fetch {TRUST} --out backup @ $DOCUMENT", {"--identity": option("identity", "--identity given")}, document=backups),
+        of_command(f"{here}backup-store fetch-keys {TRUST} --out keys @ $DOCUMENT", {"--identity": option("identity", "--identity given")}, document=backups),
         of_command(f"ami-deploy plan {AWS} @ --image ami-0123456789abcdef0 --template web", AWS_LOGIN),
         of_command("base-check @ $SERVER/api:1", REGISTRY),
         of_command(f"imagebuilder-render plan {AWS} @ $EXAMPLES/image.yaml", AWS_LOGIN),
@@ -279,6 +280,7 @@ def platform_cases() -> list[Case]:
         key("logging.shipper.token", "secret", agents, logging, "logging: {shipper: {token: 'file:given'}}"),
         key("logging.shipper.ca_file", "ca", agents, logging, "logging: {shipper: {token: 'env:OTHER', ca_file: $GIVEN}}"),
         *login("backup", agents, backup),
+        key("cluster.backup.offsite.node_logins.*.password", "secret", agents, backup, "cluster: {backup: {offsite: {node_logins: {cp1: {user: a, password: 'file:given'}}}}}"),
         key("cluster.backup.offsite.recipients_file", "recipients", agents, backup, "cluster: {backup: {offsite: {recipients_file: $GIVEN}}}"),
         key("logins.*.password", "secret", search, server, "logins: {elasticsearch: {user: a, password: 'file:given'}}"),
         key("logins.*.token", "secret", search, server, "logins: {elasticsearch: {token: 'file:given'}}"),

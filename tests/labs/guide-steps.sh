@@ -22,7 +22,10 @@ guide_step() {
 # edit_document FILTER [JQ_ARG…]: edits platform.yaml, or the file that DOCUMENT names.
 edit_document() {
   local file=${DOCUMENT:-platform.yaml}
-  python3 -c 'import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)' <"$file" | jq "${@:2}" "$1" >"$file.new"
+  # PyYAML would read `off` as a boolean.
+  python3 -c 'import json, sys, yaml
+del yaml.SafeLoader.yaml_implicit_resolvers["o"]
+json.dump(yaml.safe_load(sys.stdin), sys.stdout)' <"$file" | jq "${@:2}" "$1" >"$file.new"
   mv "$file.new" "$file"
 }
 

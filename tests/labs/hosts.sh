@@ -10,7 +10,7 @@ STATE=${TMPDIR:-/tmp}/bareplane-$LAB
 PLATFORM=$STATE/platform.yaml
 ROOTS=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane/hosts-lab
 # Preinstalled, because no host can reach a package repository.
-HOST_PACKAGES=systemd,systemd-sysv,dbus,kmod,procps,iproute2,iputils-ping,netbase,ca-certificates,openssh-server,python3,curl,jq,nftables,iptables,conntrack,socat,ethtool,containerd,runc,haproxy,keepalived,etcd-server,etcd-client
+HOST_PACKAGES=systemd,systemd-sysv,dbus,kmod,procps,iproute2,iputils-ping,netbase,ca-certificates,openssh-server,python3,curl,jq,nftables,iptables,conntrack,socat,ethtool,containerd,runc,haproxy,keepalived,etcd-server,etcd-client,restic
 HOST_RELEASE=${HOST_RELEASE:-bookworm}
 [ "$HOST_RELEASE" = bookworm ] || HOST_PACKAGES+=,sudo
 

@@ -9,7 +9,7 @@ add_programs() {
   mkdir -p "$1"/usr/{bin,lib,lib64} && install -d -m 1777 "$1/tmp"
   for program in bin lib lib64; do ln -sfn usr/$program "$1/$program"; done
   for program in "${@:2}"; do
-    program=$(type -P "$program")
+    [[ $program == /* ]] || program=$(type -P "$program")
     case $program in
       /usr/lib/*) install -D "$program" "$1$program" ;;
       *) install "$program" "$1/usr/bin" ;;
@@ -46,11 +46,14 @@ push_image() {
 push_programs() { add_programs root "${@:2}" && push_image "$1" "${2##*/}" root && rm -r root; }
 
 # import_programs IMAGE PROGRAM…: gives each node of a lab without a registry an image with these. It runs the first.
-import_programs() (
+import_programs() { add_programs root "${@:2}" && import_tree "$1" "/usr/bin/${2##*/}" root && rm -r root; }
+
+# import_tree IMAGE ENTRYPOINT DIR: the same for the files of a directory.
+import_tree() (
   local name
-  mkdir archive && cd archive && add_programs root "${@:2}" && tar -cf layer.tar -C root . || exit
-  jq -n --arg program "${2##*/}" --arg digest "sha256:$(openssl sha256 -r layer.tar | cut -c1-64)" '{architecture: "amd64", os: "linux",
-    rootfs: {type: "layers", diff_ids: [$digest]}, config: {Entrypoint: ["/usr/bin/\($program)"]}}' >config.json
+  mkdir archive && tar -cf archive/layer.tar -C "$3" . && cd archive || exit
+  jq -n --arg program "$2" --arg User "${IMAGE_USER:-}" --arg digest "sha256:$(openssl sha256 -r layer.tar | cut -c1-64)" '{architecture: "amd64", os: "linux",
+    rootfs: {type: "layers", diff_ids: [$digest]}, config: {Entrypoint: [$program], $User}}' >config.json
   jq -n --arg image "$1" '[{Config: "config.json", RepoTags: [$image], Layers: ["layer.tar"]}]' >manifest.json
   for name in $(lab_hosts worker); do
     tar -c manifest.json config.json layer.tar | hosts exec "$name" ctr -n k8s.io images import - >/dev/null

@@ -83,6 +83,20 @@ struct NodeSelector {
 }
 
 impl NodeAffinity {
+    /// Returns the host name or node name that it requires, if it has one term with one such name.
+    pub fn named_node(&self) -> Option<&str> {
+        let [term] = &self.required.as_ref()?.node_selector_terms[..] else { return None };
+        let mut requirements = term.match_expressions.iter().chain(&term.match_fields);
+        let of_name = requirements.find(|required| {
+            required.operator == "In"
+                && ["kubernetes.io/hostname", "metadata.name"].contains(&required.key.as_str())
+        })?;
+        match &of_name.values[..] {
+            [name] => Some(name),
+            _ => None,
+        }
+    }
+
     /// Whether the node meets all conditions of one term. An empty term matches no node.
     pub fn allows(&self, node: &Node) -> bool {
         let ObjectMeta { name, labels, .. } = &node.metadata;

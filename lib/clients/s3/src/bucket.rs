@@ -311,12 +311,13 @@ impl Bucket {
         Ok(keys)
     }
 
-    /// Lists the names of the top-level directories.
-    pub fn list_directories(&self) -> Result<Vec<String>> {
+    /// Lists the names of the directories in `parent`, which is empty for the top, or ends with a slash.
+    pub fn list_directories(&self, parent: &str) -> Result<Vec<String>> {
+        let parent = format!("{}{parent}", self.prefix);
         let mut names = Vec::new();
-        self.list_pages(&[("delimiter", "/"), ("list-type", "2"), ("prefix", &self.prefix)], |page| {
+        self.list_pages(&[("delimiter", "/"), ("list-type", "2"), ("prefix", &parent)], |page| {
             let directories = page_texts(page, "Prefix")
-                .filter_map(|prefix| prefix.strip_prefix(&self.prefix)?.strip_suffix('/'));
+                .filter_map(|prefix| prefix.strip_prefix(&parent)?.strip_suffix('/'));
             names.extend(directories.map(str::to_owned));
         })?;
         Ok(names)

@@ -9,6 +9,10 @@ use crate::{Addon, KeyChange, Listener, Platform};
 
 /// The add-on with the address pool of `metallb`.
 pub const METALLB_POOL: &str = "bareplane-metallb-pool";
+/// The add-on with the issuer of `cert-manager`.
+pub const ISSUER: &str = "bareplane-issuer";
+/// The values of `cert-manager` that describe its issuer, and are not for its chart.
+const ISSUER_VALUES: [&str; 3] = ["acme", "ca_file", "ca_key"];
 const BUSYBOX: &str = "busybox:1.37.0";
 const DEFAULT_REPLICAS: u16 = 3;
 
@@ -30,7 +34,7 @@ const fn entry(name: &'static str, namespace: &'static str, source: Source) -> E
     Entry { name, namespace, source }
 }
 
-pub(crate) const CATALOG: [Entry; 9] = [
+pub(crate) const CATALOG: [Entry; 10] = [
     entry("traefik", "ingress", Source::Chart("https://traefik.github.io/charts", "traefik", "41.3.0")),
     entry(
         "local-path",
@@ -60,10 +64,17 @@ pub(crate) const CATALOG: [Entry; 9] = [
         "metrics-server",
         Source::Chart("https://kubernetes-sigs.github.io/metrics-server", "metrics-server", "3.13.1"),
     ),
+    entry(
+        "cert-manager",
+        "cert-manager",
+        Source::Chart("https://charts.jetstack.io", "cert-manager", "v1.21.3"),
+    ),
 ];
 
 /// The values that Bareplane itself reads, by add-on. None of them is a secret. A volume cannot shrink.
-pub(crate) const VALUE_CLASSES: [(&str, &str, ChangeClass); 10] = [
+pub(crate) const VALUE_CLASSES: [(&str, &str, ChangeClass); 12] = [
+    ("cert-manager", "ca_file", Rolling),
+    ("cert-manager", "ca_key", Rolling),
     ("elastic", "ca_key", Rolling),
     ("elastic", "memory", Rolling),
     ("elastic", "replicas", Rolling),
@@ -189,15 +200,25 @@ impl Platform {
                 resolved.push(Addon { namespace, ..companion(operator) }.resolve());
             }
             let mut addon = addon.clone().resolve();
-            let mut pool =
-                Addon { namespace: addon.namespace.clone(), is_built_in: true, ..companion(METALLB_POOL) };
-            match addon.name.as_str() {
-                "metallb" if addon.remove => resolved.extend([Addon { remove: true, ..pool }, addon]),
-                "metallb" if addon.is_built_in => {
-                    pool.values.extend(addon.values.remove_entry("addresses"));
-                    resolved.extend([addon, pool]);
+
+            // Objects of a chart's own kinds can be applied only after it, and deleted only before it.
+            let (name, keys): (_, &[&str]) = match addon.name.as_str() {
+                "metallb" => (METALLB_POOL, &["addresses"]),
+                "cert-manager" => (ISSUER, &ISSUER_VALUES),
+                _ => {
+                    resolved.push(addon);
+                    continue;
                 }
-                _ => resolved.push(addon),
+            };
+            let mut objects =
+                Addon { namespace: addon.namespace.clone(), is_built_in: true, ..companion(name) };
+            if addon.remove {
+                resolved.extend([Addon { remove: true, ..objects }, addon]);
+            } else if addon.is_built_in {
+                objects.values.extend(keys.iter().filter_map(|key| addon.values.remove_entry(*key)));
+                resolved.extend([addon, objects]);
+            } else {
+                resolved.push(addon);
             }
         }
         resolved

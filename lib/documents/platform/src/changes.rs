@@ -58,6 +58,7 @@ pub(crate) use classes;
 macro_rules! whole_values {
     ($($type:ty),+) => { $(impl Keys for $type {})+ };
 }
+whole_values!(std::net::SocketAddr);
 whole_values!(bool, u8, u16, u32, String, IpAddr, Ipv4Addr, Ipv6Addr, cidr::Cidr, Map<String, Value>);
 whole_values!(crate::Encap, crate::Failover, crate::Swap, crate::CheckMode, crate::Role, crate::BmcKind);
 whole_values!(crate::Taint, crate::PortRange, crate::Selinux, crate::KubeletCertificates, crate::PodSecurity);

@@ -11,6 +11,7 @@ mod check;
 mod decode;
 mod defaults;
 mod derive;
+mod dns;
 pub mod install;
 mod model;
 mod node_groups;
@@ -28,10 +29,11 @@ mod settings;
 mod switches;
 mod view;
 
-pub use catalog::{METALLB_POOL, host_and_port};
+pub use catalog::{ISSUER, METALLB_POOL, host_and_port};
 pub use changes::{KeyChange, MOVING_THE_ADDRESS, changes, key_classes, plain_key};
 pub use check::calendar::longest_interval;
 pub use check::networks::list_networks as networks;
+pub use dns::Dns;
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
     LoadBalancing, Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,

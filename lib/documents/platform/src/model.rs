@@ -339,6 +339,9 @@ pub struct Network {
     /// The DNS domain of the cluster's services.
     #[serde(default = "crate::defaults::dns_domain")]
     pub dns_domain: String,
+    /// The site's name servers, for the pods; absent for those of the nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns: Option<crate::Dns>,
     /// The HTTP proxy for packages, images and downloads; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy: Option<Proxy>,
@@ -346,7 +349,7 @@ pub struct Network {
 
 classes!(Network {
     AtOnce: node_cidrs, bmc_cidrs;
-    Rolling: vips, extra_vips, domain, api_name, proxy;
+    Rolling: vips, extra_vips, domain, api_name, dns, proxy;
     Downtime: mtu;
     Impossible: pod_cidr, pod_cidr6, service_cidr, service_cidr6, node_mask, node_mask6, api_endpoint,
         api_port, dns_domain;

@@ -11,7 +11,9 @@ impl SecretFiles for Platform {
     fn map_paths(&mut self, locate: Locate) {
         let logins = self.logins.values_mut().chain(self.cluster.registries.values_mut());
         let shipper = self.logging.as_mut().and_then(|logging| logging.shipper.as_mut());
-        logins.chain(shipper).for_each(|login| login.map_paths(locate));
+        let of_nodes =
+            self.cluster.backup.offsite.iter_mut().flat_map(|offsite| offsite.node_logins.values_mut());
+        logins.chain(shipper).chain(of_nodes).for_each(|login| login.map_paths(locate));
         let mut references: Vec<&mut String> =
             self.hosts.iter_mut().filter_map(|host| host.bmc.as_mut()?.password.as_mut()).collect();
         references.extend(self.tls.as_mut().map(|tls| &mut tls.key));
@@ -30,7 +32,11 @@ impl SecretFiles for Platform {
         }
         references.into_iter().for_each(|reference| SecretRef::map_path_in(reference, locate));
         for addon in &mut self.addons {
-            let ca_key = if addon.name == "elastic" { addon.values.get_mut("ca_key") } else { None };
+            let ca_key = if ["elastic", "cert-manager"].contains(&addon.name.as_str()) {
+                addon.values.get_mut("ca_key")
+            } else {
+                None
+            };
             addon.secret_values.values_mut().chain(ca_key).for_each(|value| map_values(value, locate));
         }
     }

@@ -321,6 +321,14 @@ impl crate::Platform {
         self.cluster.backup.offsite.as_ref()
     }
 
+    /// Returns the login with which a node stores its volumes; `None` unless the store is S3.
+    pub fn volume_login(&self, host: &str) -> Option<Login> {
+        let offsite = self.offsite().filter(|offsite| offsite.url.starts_with("s3://"))?;
+        let shared = self.logins.get("backup")?;
+        let own = offsite.node_logins.get(host).unwrap_or(shared);
+        Some(Login { ca_file: shared.ca_file.clone(), ..own.clone() })
+    }
+
     /// Returns the name of the Zabbix host that has the problems of the whole cluster.
     pub fn zabbix_cluster_host(&self) -> String {
         host_records::cluster_host_name(&self.cluster.name)

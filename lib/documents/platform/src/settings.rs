@@ -205,7 +205,7 @@ classes!(Backup { AtOnce: dir, schedule, offsite; DeletesData: keep; });
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Offsite {
-    /// `s3://BUCKET/PREFIX`, or the absolute path of a directory that is mounted on the control planes.
+    /// `s3://BUCKET/PREFIX`, or the absolute path of a directory that is mounted on the nodes.
     pub url: String,
     /// The URL of the S3 server; absent for Amazon's.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -215,13 +215,16 @@ pub struct Offsite {
     pub region: String,
     /// The absolute path of a file with public keys in the age format, one on each line.
     pub recipients_file: String,
-    /// Number of copies that are kept of each control plane.
+    /// The logins to S3 with which nodes store their volumes, by host; the others use `logins.backup`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_logins: crate::Logins,
+    /// Number of copies that are kept of each control plane, and of each claim.
     #[serde(default = "crate::defaults::offsite_keep")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10000)))]
     pub keep: u32,
 }
 
-classes!(Offsite { AtOnce: url, endpoint, region, recipients_file; DeletesData: keep; });
+classes!(Offsite { AtOnce: url, endpoint, region, recipients_file, node_logins; DeletesData: keep; });
 
 /// The timer with which each node renews its own certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -65,7 +65,7 @@ pub fn workload_name(pod: &Pod) -> Option<String> {
     let hash = pod.metadata.labels.get("pod-template-hash");
     let deployment = hash.and_then(|hash| name.strip_suffix(hash)?.strip_suffix('-'));
     let (kind, name) = deployment.map_or((kind, name), |name| ("Deployment", name));
-    (drain::is_evictable(pod) && kind != "Job")
+    (drain::is_evictable(pod) && !["Job", "PersistentVolumeClaim"].contains(&kind))
         .then(|| format!("{}/{}/{name}", pod.metadata.namespace, kind.to_lowercase()))
 }
 

@@ -102,6 +102,8 @@ alarms! {
     LEADER_CHANGES = "leader-changes" { delay: Delay::OnlyFailures(2) }
     /// A backup has been retried for minutes before it fails.
     BACKUP = "backup" { delay: Delay::OnlyFailures(1) }
+    /// The backup of a claim has been retried too.
+    VOLUME_BACKUP = "volume-backup" { causes: &[NODE_READY.check] }
     /// A disk is full.
     DISK = "disk" {}
     /// A shipper has stopped reading.

@@ -17,6 +17,7 @@ mod network;
 mod roll;
 pub mod rotation;
 mod ssh;
+pub mod volumes;
 
 pub use access::Access;
 pub use applied::{AppliedChange, AppliedDirectory, AppliedDocument, ChangeSummary};

@@ -2,8 +2,7 @@
 
 #![expect(deprecated, reason = "the age-keygen of current distributions makes only X25519 keys")]
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 
 use age::{DecryptError, Decryptor, Encryptor, Identity, IdentityFile, Recipient, pq, x25519};
 use cli::{Context, Error, Input, Result};
@@ -18,6 +17,8 @@ pub(crate) struct Recipients {
     keys: Vec<Box<dyn Recipient>>,
     /// The private key of that one.
     pub(crate) verifier: Identities,
+    /// The hash of the others.
+    pub(crate) sha256: String,
 }
 
 fn read_keys(input: &Input) -> Result<Vec<String>> {
@@ -36,7 +37,7 @@ impl Identities {
     }
 
     /// Returns the content, whose reader fails at any damage.
-    pub(crate) fn decrypt(&self, file: File) -> std::result::Result<impl Read + use<>, DecryptError> {
+    pub(crate) fn decrypt<R: Read>(&self, file: R) -> std::result::Result<impl Read + use<R>, DecryptError> {
         Decryptor::new(file)?.decrypt(self.0.iter().map(|key| &**key as &dyn Identity))
     }
 }
@@ -70,10 +71,11 @@ impl Recipients {
         for line in lines {
             keys.push(Box::new(line.parse::<R>().ok()?));
         }
-        Some(Self { keys, verifier: Identities(vec![Box::new(verifier)]) })
+        let sha256 = files::sha256_hex(lines.join("\n").as_bytes());
+        Some(Self { keys, verifier: Identities(vec![Box::new(verifier)]), sha256 })
     }
 
-    pub(crate) fn encrypt(&self, mut content: &File, target: &File) -> io::Result<()> {
+    pub(crate) fn encrypt(&self, mut content: impl Read, target: impl Write) -> io::Result<()> {
         let encryptor =
             Encryptor::with_recipients(self.keys.iter().map(|key| &**key)).map_err(io::Error::other)?;
         let mut writer = encryptor.wrap_output(target)?;

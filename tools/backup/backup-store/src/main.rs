@@ -1,7 +1,8 @@
 //! Keeps encrypted backups of a cluster off its machines.
 //!
 //! The store is `cluster.backup.offsite` of bareplane-platform(5): a bucket of S3, or a mounted directory. On each
-//! control plane, the backup timer runs `push` after etcd-check(1). cluster-restore(1) runs `fetch`.
+//! control plane, the backup timer runs `push` after etcd-check(1), and on each node, `push-volumes`.
+//! cluster-restore(1) and cluster-restore-volume(1) run the other subcommands.
 //!
 //! ```sh
 //! $ backup-store list --format text platform.yaml
@@ -24,19 +25,49 @@
 //!
 //! A directory must exist, on another file system than `/` and the archives. So a missing mount is an error.
 //!
+//! # Volumes
+//! `push-volumes` backs up the claims of this node's pods with restic, 0.14 or later, into `CLUSTER.volumes/NODE/ID` of
+//! the store. It needs only the kubelet's credentials. On a control plane it also starts a sleeping pod for each unused
+//! claim that is due, which the next run of that pod's node backs up and deletes. A claim that several nodes mount gets
+//! the annotation `bareplane/backup-node`. Each node reports in its own annotation `bareplane/volume-backups`.
+//!
+//! A snapshot is complete once it has the tag `result`. That is `changed` if any file of the pod's claims was written,
+//! created or deleted between the commands before and after; otherwise `consistent`. Each node keeps the newest `keep`
+//! snapshots of each claim and result, also of a claim that is gone.
+//!
+//! These annotations of a pod have a command as a JSON list, which runs in its container:
+//!
+//! - `bareplane/before-backup`, `bareplane/after-backup`: around the backups of all its claims, for at most ten minutes
+//!   each. The second also runs after a failure, and in the next run after a kill.
+//! - `bareplane/backup-command`: its output is the backup, in place of the files.
+//! - `bareplane/restore-command`: reads that output, and fills the empty volume.
+//!
+//! `bareplane/backup-volume` names the pod's volume for the last two, if it has several claims.
+//! `bareplane/backup-container` names the container; by default it is the first that mounts the volume.
+//!
 //! # Keys
 //! `age-keygen` makes the keys, and `age --decrypt` also opens a copy. The recipients are all X25519 keys or all
 //! post-quantum keys. Keep the private key outside the cluster. Encryption does not prove who wrote a file: let only
-//! the control planes write to the store.
+//! the control planes write beside `CLUSTER.volumes`.
+//!
+//! Each node makes up the password of its repository, and stores it there as `password.age`. With the private key,
+//! `age --decrypt` and restic open it without Bareplane. `fetch-keys` writes all passwords, with the store's logins.
+//!
+//! # Files
+//! `/var/lib/bareplane/volume-backups` has the node's password, and `/var/cache/bareplane/restic` restic's cache.
 //!
 //! # Exit status
-//! 0 done; 1 `list` finds no backup; 2 invalid arguments, document, key or login, or no such backup; 3 the store is
+//! 0 done; 1 `list` finds no backup, or there is a finding; 2 invalid arguments, document, key or login, or no such backup; 3 the store is
 //! unavailable, or the copy differs: try again.
 
+// `push` and `name` handle the archives of the control planes. `volumes` reads and writes the data of claims, and
+// `claims` makes the requests to Kubernetes for that.
+mod claims;
 mod encryption;
 mod name;
 mod push;
 mod store;
+mod volumes;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -46,10 +77,16 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use files::{AtomicFile, Attributes};
 use http_options::{ProxyArgs, TlsArgs};
-use platform::{Offsite, Platform};
+use platform::{Login, Offsite, Platform};
 
 use crate::encryption::{Identities, Recipients};
 use crate::store::Store;
+use crate::volumes::keys::Vault;
+use crate::volumes::push::Selection;
+use crate::volumes::restic::Access;
+
+const MAX_KEYS_BYTES: u64 = 64 << 20;
+const TOOL: &str = env!("CARGO_PKG_NAME");
 
 #[derive(Parser)]
 struct Args {
@@ -79,6 +116,64 @@ enum Command {
         #[command(flatten)]
         store: StoreArgs,
     },
+    /// Back up the claims of this node, and delete their old backups
+    PushVolumes {
+        /// Only those that have no backup since the last run without this option
+        #[arg(long)]
+        missed: bool,
+        /// This machine's name in the platform document [default: its hostname]
+        #[arg(long, value_name = "NAME")]
+        host: Option<String>,
+        #[command(flatten)]
+        store: StoreArgs,
+    },
+    /// Decrypt the passwords of the nodes' repositories
+    FetchKeys {
+        /// File with the private key
+        #[arg(long, value_name = "FILE")]
+        identity: Input,
+        /// Write them to FILE, replacing an existing one
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+        #[command(flatten)]
+        store: StoreArgs,
+    },
+    /// Print the backups of all claims, oldest first
+    ListVolumes(KeyArgs),
+    /// Restore and check the newest backups of three claims
+    TestVolumes {
+        #[command(flatten)]
+        keys: KeyArgs,
+        /// Restore them below DIR, and delete them again
+        #[arg(long, value_name = "DIR")]
+        dir: PathBuf,
+    },
+    /// Run a step of cluster-restore-volume on a control plane
+    Claims(claims::Args),
+    /// Fill the volume that the step `mount` has mounted on this node
+    RestoreVolume {
+        #[command(flatten)]
+        keys: KeyArgs,
+        /// File with the volume-restore record
+        #[arg(long, value_name = "FILE")]
+        restore: Input,
+    },
+}
+
+#[derive(Group)]
+struct KeyArgs {
+    /// File that fetch-keys has written
+    #[arg(long, value_name = "FILE")]
+    keys: Input,
+}
+
+impl KeyArgs {
+    fn read(&self) -> cli::Result<Vec<Access>> {
+        let text = self.keys.read_text(MAX_KEYS_BYTES)?;
+        // The parser's own message could quote a secret.
+        let error = |_| Error::invalid(format!("reading {}", self.keys), "expected the file of fetch-keys");
+        text.lines().map(|line| serde_json::from_str(line).map_err(error)).collect()
+    }
 }
 
 #[derive(Group)]
@@ -94,10 +189,14 @@ struct StoreArgs {
 
 impl StoreArgs {
     fn open(&self) -> cli::Result<(Platform, Offsite, Store)> {
+        self.open_as(|platform| platform.logins.get("backup").cloned())
+    }
+
+    fn open_as(&self, login: impl Fn(&Platform) -> Option<Login>) -> cli::Result<(Platform, Offsite, Store)> {
         let platform = self.file.parse_with_secrets(platform::parse)?;
         let missing = || Error::invalid(format!("reading {}", self.file), "it has no cluster.backup.offsite");
         let offsite = platform.offsite().cloned().ok_or_else(missing)?;
-        let store = Store::open(&offsite, platform.logins.get("backup"), self)?;
+        let store = Store::open(&offsite, login(&platform).as_ref(), self)?;
         Ok((platform, offsite, store))
     }
 }
@@ -128,6 +227,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Fetch { from, identity, out: target, store } => {
             fetch(from, &Identities::read(identity)?, target, store, out)?;
+        }
+        Command::PushVolumes { missed, host, store } => {
+            let host = cli::host_name(host.as_deref())?;
+            let (platform, offsite, store) = store.open_as(|platform| platform.volume_login(&host))?;
+            let vault = Vault { platform: &platform, offsite: &offsite, store: &store };
+            let selection = if *missed { Selection::Missed } else { Selection::All };
+            return volumes::push::run(&vault, &host, selection, out);
+        }
+        Command::FetchKeys { identity, out: target, store } => {
+            let identities = Identities::read(identity)?;
+            let (platform, offsite, store) = store.open()?;
+            let vault = Vault { platform: &platform, offsite: &offsite, store: &store };
+            return out.emit_findings(vault.fetch_keys(&identities, target)?);
+        }
+        Command::ListVolumes(keys) => return volumes::inspect::list(keys.read()?, out),
+        Command::TestVolumes { keys, dir } => return volumes::inspect::test(keys.read()?, dir, out),
+        Command::Claims(options) => return claims::run(options, out),
+        Command::RestoreVolume { keys, restore } => {
+            return volumes::restore::run(&claims::read_restore(restore)?, keys.read()?, out);
         }
     }
     Ok(Answer::Yes)

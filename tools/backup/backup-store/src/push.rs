@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use backup_archive::{Archive, Metadata};
@@ -13,7 +12,7 @@ use platform::{Offsite, Platform};
 
 use crate::encryption::Recipients;
 use crate::name;
-use crate::store::Store;
+use crate::store::{self, Store};
 
 /// The file with the name of the last verified copy.
 const MARKER: &str = ".offsite";
@@ -23,7 +22,7 @@ pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &m
     let marker = dir.join(MARKER);
     let _lock = Lock::acquire_blocking(&marker.with_extension("lock")).context("locking the backups")?;
     if let Store::Directory(path) = store {
-        require_mount(path, &dir)?;
+        store::require_mount(path, &dir)?;
     }
     let (path, metadata) = newest_archive(&dir)?;
     let name = name::of_archive(cluster, &metadata);
@@ -47,18 +46,6 @@ pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &m
     for old in others.iter().rev().skip(offsite.keep as usize - 1) {
         store.remove(&old.name)?;
         cli::verbose(format!("deleted {}", old.name));
-    }
-    Ok(())
-}
-
-fn require_mount(path: &Path, archive_dir: &Path) -> Result<()> {
-    let context = format!("writing to {}", path.display());
-    // The dot makes an automounter act.
-    let device = |path: &Path| path.join(".").metadata().map(|metadata| metadata.dev()).unavailable(&context);
-    if [device(Path::new("/"))?, device(archive_dir)?].contains(&device(path)?) {
-        return Err(
-            Error::unavailable(context, "it is on this machine's own disk").hint("mount the share there")
-        );
     }
     Ok(())
 }

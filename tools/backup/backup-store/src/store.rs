@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Seek};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,8 +32,7 @@ impl Store {
             return Ok(Self::Directory(offsite.url.clone().into()));
         };
         let context = "reading logins.backup";
-        let source = login.secret().unwrap_or_default().parse::<fault::SecretRef>();
-        let secret_key = cli::read_secret(&source.map_err(|reason| Error::invalid(context, reason))?)?;
+        let secret_key = read_secret_key(login)?;
         let keys =
             aws::CredentialsProvider::from_keys(login.user.as_deref().unwrap_or_default(), &secret_key);
         let mut http = args.tls.client_options(&args.proxy)?;
@@ -98,6 +98,45 @@ impl Store {
         }
     }
 
+    /// Reads a file of a few bytes; `None` if there is none.
+    pub(crate) fn read_small(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        let context = format!("reading {name}");
+        match self {
+            Self::Bucket(bucket) => bucket.read_object(name).context(context),
+            Self::Directory(path) => match fs::read(path.join(name)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+                result => result.map(Some).context(context),
+            },
+        }
+    }
+
+    /// Writes or replaces an encrypted file of a few bytes.
+    pub(crate) fn write_small(&self, name: &str, content: &[u8]) -> Result<()> {
+        let context = format!("storing {name}");
+        match self {
+            Self::Bucket(bucket) => bucket.replace(name, content).context(context),
+            Self::Directory(path) => {
+                files::replace(&path.join(name), content, &Attributes::mode(0o644)).context(context)
+            }
+        }
+    }
+
+    /// Returns the names of the directories in `parent`, which need not exist.
+    pub(crate) fn list_directories(&self, parent: &str) -> Result<Vec<String>> {
+        let context = format!("listing {parent}");
+        let root = match self {
+            Self::Bucket(bucket) => return bucket.list_directories(&format!("{parent}/")).context(context),
+            Self::Directory(root) => root,
+        };
+
+        let directory = root.join(parent);
+        if root.is_dir() && !directory.try_exists().context(&context)? {
+            return Ok(Vec::new());
+        }
+        let entries = list_directory(&directory).context(context)?;
+        Ok(entries.into_iter().map(|(name, _)| name).filter(|name| directory.join(name).is_dir()).collect())
+    }
+
     pub(crate) fn remove(&self, name: &str) -> Result<()> {
         let context = format!("deleting {name}");
         match self {
@@ -105,6 +144,24 @@ impl Store {
             Self::Directory(path) => files::remove(&path.join(name)).context(context),
         }
     }
+}
+
+/// Fails if a directory is on the disk of `/` or of `local_dir`, as it is when its share is not mounted.
+pub(crate) fn require_mount(path: &Path, local_dir: &Path) -> Result<()> {
+    let context = format!("writing to {}", path.display());
+    // The dot makes an automounter act.
+    let device = |path: &Path| path.join(".").metadata().map(|metadata| metadata.dev()).unavailable(&context);
+    if [device(Path::new("/"))?, device(local_dir)?].contains(&device(path)?) {
+        return Err(
+            Error::unavailable(context, "it is on this machine's own disk").hint("mount the share there")
+        );
+    }
+    Ok(())
+}
+
+pub(crate) fn read_secret_key(login: &Login) -> Result<String> {
+    let source = login.secret().unwrap_or_default().parse::<fault::SecretRef>();
+    cli::read_secret(&source.map_err(|reason| Error::invalid("reading the store's login", reason))?)
 }
 
 /// Skips the files that another control plane renames or deletes meanwhile.

@@ -61,7 +61,7 @@
 //!
 //! # The lock
 //!
-//! An apply of cluster-up, cluster-reboot, cluster-renew, cluster-reset or cluster-restore
+//! An apply of cluster-up, cluster-reboot, cluster-renew, cluster-reset or either restore
 //! holds the cluster's lock. A second one ends with status 3, and names the holder. Plans,
 //! backups, bundles and kubeconfigs need no lock, so they work during any operation.
 //!

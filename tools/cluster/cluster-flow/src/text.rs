@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use cluster_records::volumes::{Content, Placement, VolumeBackup, VolumeRestore};
 use cluster_records::{Access, ChangeSummary, RollHost};
 use records::NextStep;
 use serde::Deserialize;
@@ -96,6 +97,25 @@ fn short_diff(diff: &str) -> Option<String> {
         |line: &&str| line.starts_with(['+', '-']) && !line.starts_with("+++ ") && !line.starts_with("--- ");
     let lines: Vec<_> = diff.lines().filter(is_changed).collect();
     (diff.len() < MAX_DIFF_BYTES && (1..=MAX_DIFF_LINES).contains(&lines.len())).then(|| lines.join("\n"))
+}
+
+fn describe_backup(backup: &VolumeBackup) -> String {
+    let mebibytes = backup.size_bytes.div_ceil(1 << 20);
+    let content = match backup.content {
+        Content::Output => "of the backup command",
+        Content::Files if backup.is_consistent => "of files",
+        Content::Files => "of files that changed meanwhile",
+    };
+    format!("{}, {mebibytes} MiB {content}, in {}", backup.created_at, backup.repository)
+}
+
+fn describe_restore(restore: &VolumeRestore) -> String {
+    let place = match restore.placement {
+        Placement::InPlace => "in place of its files",
+        Placement::NewVolume => "on a new volume",
+    };
+    let backup = &restore.backup;
+    format!("{} gets, {place}, the backup of {}: {}", restore.claim, backup.claim, describe_backup(backup))
 }
 
 fn describe_access(access: &Access) -> String {
@@ -268,6 +288,16 @@ impl Renderer {
                     "saved a backup of {mebibytes} MiB as {}",
                     backup["path"].as_str().unwrap_or_default()
                 )
+            }
+            "volume-backup" => {
+                let backup: VolumeBackup = serde_json::from_str(line)?;
+                self.others += 1;
+                format!("{}: {}", backup.claim, describe_backup(&backup))
+            }
+            "volume-restore" => {
+                let restore: VolumeRestore = serde_json::from_str(line)?;
+                self.others += 1;
+                describe_restore(&restore)
             }
             "next-step" => {
                 let step: NextStep = serde_json::from_str(line)?;

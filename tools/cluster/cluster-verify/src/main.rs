@@ -60,7 +60,9 @@
 //! - workloads: only with `--checks`; the scheduler and the controller manager have a
 //!   leader. Reports workloads, jobs and Argo CD's applications, as described below; and
 //!   volumes, claims, autoscalers, disruption budgets, quotas and aggregated APIs in trouble.
-//!   Notes the claims without the annotation `bareplane/backup`
+//!   Gives each claim the age of its last backup, or without an off-site store names the
+//!   claims that lack the annotation `bareplane/backup`. Reports certificates that
+//!   cert-manager does not issue or renew
 //! - kubelets: only with `--checks`; each answers the API server. A volume warns from 85 %
 //!   of its space or inodes, and fails from 97 %, unless it is a block device or read-only
 //!
@@ -326,7 +328,7 @@ impl RunArgs {
         }
         let mut read_only_claims = std::collections::BTreeSet::new();
         if groups.contains(&CheckGroup::Workloads) {
-            let verdict = workloads::check(&client, *self.timeout);
+            let verdict = workloads::check(&client, platform, *self.timeout);
             findings.extend(verdict.findings);
             read_only_claims = verdict.read_only_claims;
         }

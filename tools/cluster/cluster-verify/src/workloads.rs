@@ -1,5 +1,7 @@
 //! The check `workloads`: pods, jobs, volumes and the other objects whose status shows a problem, and their controllers.
 
+mod backups;
+mod certificates;
 mod jobs;
 mod model;
 mod objects;
@@ -13,14 +15,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster_records::alarms::{DAEMON_SET, DEPLOYMENT, NO_LEADER, STATEFUL_SET};
 use kubernetes::{Client, Lease};
+use platform::Platform;
 use records::{Finding, Severity, Status};
 use serde::de::DeserializeOwned;
 
 use self::model::{Clock, Object};
-use self::pods::PodIndex;
+use self::pods::{ClaimUse, PodIndex};
 use crate::checks::{CLUSTER_TARGET, failure, rule};
 
 const APPLICATIONS: &str = "/apis/argoproj.io/v1alpha1/applications";
+const CERTIFICATES: &str = "/apis/cert-manager.io/v1/certificates";
 
 /// The lists of an API server.
 trait Lists {
@@ -44,8 +48,8 @@ impl<L: Lists> Lister<L> {
     /// Returns `None` unless the whole list was read.
     fn for_each<T: DeserializeOwned>(&mut self, path: &str, on_object: impl FnMut(T)) -> Option<()> {
         match self.lists.for_each(path, on_object) {
-            // Most clusters have no Argo CD.
-            Err(error) if !(path == APPLICATIONS && error.is_not_found()) => {
+            // Most clusters have no Argo CD or cert-manager.
+            Err(error) if !([APPLICATIONS, CERTIFICATES].contains(&path) && error.is_not_found()) => {
                 self.failures.push(
                     rule("workloads-not-checked", Severity::High, "")
                         .unknown(CLUSTER_TARGET, &format!("{path}: {error}")),
@@ -80,17 +84,22 @@ pub(crate) struct Verdict {
 
 /// Returns the problems, and one finding that counts the workloads. The target of an object is `NAMESPACE/KIND/NAME`, with
 /// the workload in place of its pods. It is `NAMESPACE/NAME` if the check has the name of its kind.
-pub(crate) fn check(client: &Client, timeout: Duration) -> Verdict {
-    judge((client, timeout), Clock(SystemTime::now()))
+pub(crate) fn check(client: &Client, platform: &Platform, timeout: Duration) -> Verdict {
+    let max_backup_age =
+        platform.offsite().map(|_| 2 * platform::longest_interval(&platform.cluster.backup.schedule));
+    judge((client, timeout), max_backup_age, Clock(SystemTime::now()))
 }
 
-fn judge(lists: impl Lists, clock: Clock) -> Verdict {
+/// `max_backup_age` is `None` if claims are not backed up.
+fn judge(lists: impl Lists, max_backup_age: Option<Duration>, clock: Clock) -> Verdict {
     let mut api = Lister { lists, failures: Vec::new() };
     let mut findings = api.judge("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases", |lease| {
         check_leader(lease, clock.0)
     });
     let mut counts = Counts::default();
-    let claims_in_use = judge_workloads(&mut api, clock, &mut findings, &mut counts).unwrap_or_default();
+    let nodes = api.list("/api/v1/nodes");
+    let claim_use =
+        nodes.as_ref().and_then(|nodes| judge_workloads(&mut api, nodes, clock, &mut findings, &mut counts));
     let troubled: BTreeSet<_> =
         findings.iter().filter_map(|finding| Some(finding.target.split_once('/')?.0.to_owned())).collect();
     // A budget that lacks pods only repeats the finding of their workload.
@@ -100,12 +109,24 @@ fn judge(lists: impl Lists, clock: Clock) -> Verdict {
         objects::check_budget(budget).map(|finding| Finding { severity, ..finding })
     };
     let claims = api.list("/api/v1/persistentvolumeclaims").unwrap_or_default();
+    if let (Some(nodes), Some(claim_use)) = (&nodes, &claim_use) {
+        let exposed = backups::claims_to_back_up(&claims, &claim_use.opted_out());
+        let reports = backups::Reports::new(nodes);
+        match max_backup_age {
+            Some(max_age) => {
+                findings.extend(exposed.iter().map(|claim| backups::check(claim, &reports, max_age, clock)));
+            }
+            None => findings.extend(backups::note_claims_without_store(&exposed)),
+        }
+    }
+
+    let claims_in_use = claim_use.unwrap_or_default().all;
     findings.extend(
         [
             api.judge(APPLICATIONS, |application| counts.count(objects::check_application(application))),
             api.judge("/api/v1/persistentvolumes", objects::check_volume),
             claims.iter().filter_map(|claim| objects::check_claim(claim, &claims_in_use)).collect(),
-            objects::note_claims_without_backup(&claims).into_iter().collect(),
+            api.judge(CERTIFICATES, |certificate| certificates::check(certificate, clock)),
             api.judge("/api/v1/resourcequotas", objects::check_quota),
             api.judge("/apis/autoscaling/v2/horizontalpodautoscalers", objects::check_autoscaler),
             api.judge("/apis/policy/v1/poddisruptionbudgets", check_budget),
@@ -141,11 +162,12 @@ impl Counts {
 /// Judges pods and their owners, unless a list that this needs cannot be read. Returns the claims in use.
 fn judge_workloads(
     api: &mut Lister<impl Lists>,
+    nodes: &[Object<objects::Conditions>],
     clock: Clock,
     findings: &mut Vec<Finding>,
     counts: &mut Counts,
-) -> Option<BTreeSet<String>> {
-    let mut index = PodIndex::new(clock, &api.list("/api/v1/nodes")?);
+) -> Option<ClaimUse> {
+    let mut index = PodIndex::new(clock, nodes);
     api.for_each("/api/v1/pods", |pod| index.add(&pod))?;
     let (dead_nodes, mut owners) = (index.dead_node_count(), index.owners);
     for alarm in [DEPLOYMENT, STATEFUL_SET, DAEMON_SET] {
@@ -166,7 +188,7 @@ fn judge_workloads(
     counts.unready += of_jobs.iter().filter(|finding| finding.check == "cronjob").count();
     findings.extend(of_jobs);
     findings.extend(owners.iter().filter_map(|(target, pods)| serving::check_pods(target, pods)));
-    Some(index.claims_in_use)
+    Some(index.claims)
 }
 
 fn check_leader(lease: &Lease, now: SystemTime) -> Option<Finding> {

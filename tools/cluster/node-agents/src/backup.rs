@@ -4,7 +4,7 @@ use platform::Role;
 
 use crate::section::{Section, Setting};
 use crate::sources::{BACKUP_CA, BACKUP_RECIPIENTS, BACKUP_SECRET};
-use crate::unit_file::{HEADER, environment, exec_start};
+use crate::unit_file::{HEADER, exec_start, proxy_environment};
 
 pub(crate) const DROP_IN: &str = "/etc/systemd/system/bareplane-backup.service.d/50-offsite.conf";
 const DOCUMENT: &str = "/etc/bareplane/agents/backup.json";
@@ -19,6 +19,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     };
     section.add_source(BACKUP_RECIPIENTS, setting.sources)?;
     BACKUP_RECIPIENTS.clone_into(&mut offsite.recipients_file);
+    offsite.node_logins.clear();
     platform.logins.retain(|name, _| name == "backup" && offsite.url.starts_with("s3://"));
     for login in platform.logins.values_mut() {
         login.password =
@@ -26,13 +27,9 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         login.ca_file = section.add_source(BACKUP_CA, setting.sources)?.then(|| BACKUP_CA.to_owned());
     }
     section.add_document(DOCUMENT, &platform)?;
-    let proxy = platform.network.proxy.as_ref().map(|proxy| {
-        environment(&format!("ALL_PROXY={}", proxy.url))
-            + &environment(&format!("NO_PROXY={}", platform.no_proxy().join(",")))
-    });
+    let proxy = proxy_environment(&platform);
     let push = exec_start(&[&setting.tool("backup-store"), "push", DOCUMENT], false);
     // Without a limit, a share that hangs would prevent all later backups.
-    section
-        .add(DROP_IN, format!("{HEADER}[Service]\nTimeoutStartSec=6h\n{}{push}", proxy.unwrap_or_default()));
+    section.add(DROP_IN, format!("{HEADER}[Service]\nTimeoutStartSec=6h\n{proxy}{push}"));
     Ok(section)
 }

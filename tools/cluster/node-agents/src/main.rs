@@ -38,6 +38,8 @@
 //!
 //! # The cluster's upkeep
 //! - With `cluster.backup.offsite`, `bareplane-backup.service` of a control plane ends with backup-store(1).
+//!   On each node, `bareplane-volumes.timer` backs up the claims on the same schedule, and
+//!   `bareplane-volumes-missed.timer` looks for new and failed ones every five minutes. They need restic.
 //! - With `cluster.certificate_renewal`, `bareplane-renewal.timer` runs kubeadm-renew(1) on each node.
 //! - With `cluster.kubelet_certificates`, `bareplane-approver.service` runs its `approve` on each control plane.
 //! - With `cluster.failover: fast`, `bareplane-spread.timer` runs `spread` of node-roll(1) there.
@@ -64,6 +66,7 @@ mod sources;
 mod spread;
 mod systemd;
 mod unit_file;
+mod volumes;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -188,6 +191,7 @@ impl TargetArgs {
             Kind::Monitoring => monitoring::render(&setting),
             Kind::Logging => logging::render(&setting),
             Kind::Backup => backup::render(&setting),
+            Kind::Volumes => volumes::render(&setting),
             Kind::Renewal => renewal::render(&setting),
             Kind::Approver => approver::render(&setting),
             Kind::Spread => Ok(spread::render(&setting)),

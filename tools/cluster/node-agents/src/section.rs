@@ -15,14 +15,22 @@ pub(crate) enum Kind {
     Monitoring,
     Logging,
     Backup,
+    Volumes,
     Renewal,
     Approver,
     Spread,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Monitoring, Self::Logging, Self::Backup, Self::Renewal, Self::Approver, Self::Spread];
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Monitoring,
+        Self::Logging,
+        Self::Backup,
+        Self::Volumes,
+        Self::Renewal,
+        Self::Approver,
+        Self::Spread,
+    ];
 }
 
 pub(crate) struct Setting<'a> {

@@ -27,6 +27,9 @@ pub(crate) const NOTIFY_FILES: [&str; 5] = [
 pub(crate) const BACKUP_SECRET: &str = "/etc/bareplane/agents/backup-secret";
 pub(crate) const BACKUP_CA: &str = "/etc/bareplane/agents/backup-ca.crt";
 pub(crate) const BACKUP_RECIPIENTS: &str = "/etc/bareplane/agents/backup-recipients";
+pub(crate) const VOLUMES_SECRET: &str = "/etc/bareplane/agents/volumes-secret";
+pub(crate) const VOLUMES_CA: &str = "/etc/bareplane/agents/volumes-ca.crt";
+pub(crate) const VOLUMES_RECIPIENTS: &str = "/etc/bareplane/agents/volumes-recipients";
 /// The start of the paths of each BMC's own password and CA.
 pub(crate) const OWN_BMC_PREFIX: &str = "/etc/bareplane/agents/bmc-of-";
 pub(crate) const SHIPPER_SECRET: &str = "/etc/bareplane/agents/shipper-secret";
@@ -93,18 +96,21 @@ impl<'a> Sources<'a> {
         }
         if let Some(offsite) = platform.offsite() {
             let login = platform.logins.get("backup").filter(|_| offsite.url.starts_with("s3://"));
+            let recipients = || Some(Origin::Recipients(offsite.recipients_file.clone().into()));
             origins.extend([
                 (Kind::Backup, BACKUP_SECRET, secret(login)),
                 (Kind::Backup, BACKUP_CA, ca(login)),
-                (
-                    Kind::Backup,
-                    BACKUP_RECIPIENTS,
-                    Some(Origin::Recipients(offsite.recipients_file.clone().into())),
-                ),
+                (Kind::Backup, BACKUP_RECIPIENTS, recipients()),
+                (Kind::Volumes, VOLUMES_SECRET, secret(login)),
+                (Kind::Volumes, VOLUMES_CA, ca(login)),
+                (Kind::Volumes, VOLUMES_RECIPIENTS, recipients()),
             ]);
         }
         let mut origins: Vec<_> =
             origins.into_iter().map(|(kind, path, origin)| (kind, path.to_owned(), origin)).collect();
+        for (host, login) in platform.offsite().iter().flat_map(|offsite| &offsite.node_logins) {
+            origins.push((Kind::Volumes, own_volumes_secret(host), secret(Some(login))));
+        }
         let polled_hosts = platform.bmc_poller().map_or(&[][..], |_| &platform.hosts);
         for (name, bmc) in polled_hosts.iter().filter_map(|host| Some((&host.name, host.bmc.clone()?))) {
             let [secret_path, ca_path] = own_bmc_paths(name);
@@ -167,6 +173,11 @@ impl<'a> Sources<'a> {
 /// Returns the paths on the poller for the password and the CA of a host's BMC.
 pub(crate) fn own_bmc_paths(host: &str) -> [String; 2] {
     ["secret", "crt"].map(|extension| format!("{OWN_BMC_PREFIX}{host}.{extension}"))
+}
+
+/// Returns the name under which a node's own secret key is staged. The node has it as [`VOLUMES_SECRET`].
+pub(crate) fn own_volumes_secret(host: &str) -> String {
+    format!("{VOLUMES_SECRET}-of-{host}")
 }
 
 fn file_name(path: &str) -> &str {

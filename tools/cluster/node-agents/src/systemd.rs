@@ -14,7 +14,7 @@ use records::{Action, Change, Finding, Rule, Severity};
 
 use crate::section::Kind;
 use crate::sources::{PSK, SHIPPER_CA, SHIPPER_SECRET};
-use crate::{TOOL, approver, backup, logging, monitoring, renewal, spread};
+use crate::{TOOL, approver, backup, logging, monitoring, renewal, spread, volumes};
 
 const MARKER_DIR: &str = "/run/bareplane-agents";
 const SYSTEMCTL_TIMEOUT: Duration = Duration::from_mins(2);
@@ -37,7 +37,7 @@ const fn unit(kind: Kind, name: &'static str, files: &'static [&'static str]) ->
     Unit { kind, name, files, is_packaged: false }
 }
 
-static UNITS: [Unit; 12] = [
+static UNITS: [Unit; 14] = [
     Unit {
         is_packaged: true,
         ..unit(
@@ -62,6 +62,8 @@ static UNITS: [Unit; 12] = [
     ),
     unit(Kind::Logging, "bareplane-heartbeat.timer", &[logging::HEARTBEAT_TIMER]),
     Unit { is_packaged: true, ..unit(Kind::Backup, "bareplane-backup.timer", &[backup::DROP_IN]) },
+    unit(Kind::Volumes, "bareplane-volumes.timer", &[volumes::TIMER]),
+    unit(Kind::Volumes, "bareplane-volumes-missed.timer", &[volumes::MISSED_TIMER]),
     unit(Kind::Renewal, "bareplane-renewal.timer", &[renewal::TIMER]),
     unit(Kind::Approver, "bareplane-approver.service", &[approver::SERVICE, approver::DOCUMENT]),
     unit(Kind::Spread, "bareplane-spread.timer", &[spread::TIMER]),

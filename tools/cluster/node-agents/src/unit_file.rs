@@ -11,6 +11,13 @@ pub(crate) fn service(description: &str, settings: &str) -> String {
     )
 }
 
+/// Returns the lines that give a command the document's proxy, if there is one.
+pub(crate) fn proxy_environment(platform: &platform::Platform) -> String {
+    let Some(proxy) = &platform.network.proxy else { return String::new() };
+    environment(&format!("ALL_PROXY={}", proxy.url))
+        + &environment(&format!("NO_PROXY={}", platform.no_proxy().join(",")))
+}
+
 /// Returns a timer that fires at once, and then every minute.
 pub(crate) fn minutely_timer(description: &str) -> String {
     format!(

@@ -85,7 +85,14 @@ pub(crate) fn plan(
     if let Some(node) = journal_node(&state, &journal) {
         for claim in local_claims(options, client, node)? {
             let target = volumes::claim_target(&claim);
-            if options.delete_local_volumes {
+            if volumes::has_backup(client.platform, node, &claim) {
+                cli::warn_with_hint(
+                    format!(
+                        "the pod of {target} will wait for its data, which is on {node_name} and in a backup"
+                    ),
+                    "cluster-restore-volume then brings it to another node",
+                );
+            } else if options.delete_local_volumes {
                 emit_change(target, Action::Delete)?;
             } else {
                 cli::warn_with_hint(
@@ -514,7 +521,16 @@ impl StepRunner<'_> {
                 result => result?,
             }
         }
-        for claim in local_claims(self.options, self.client, node)? {
+
+        let (backed_up, others): (Vec<_>, Vec<_>) = local_claims(self.options, self.client, node)?
+            .into_iter()
+            .partition(|claim| volumes::has_backup(self.client.platform, node, claim));
+        if !backed_up.is_empty() {
+            let document = self.options.document_path();
+            self.steps.out.emit(&volumes::restore_step(&backed_up, &node.metadata.name, &document))?;
+        }
+
+        for claim in others {
             let target = volumes::claim_target(&claim);
             if !self.options.delete_local_volumes {
                 self.steps.out.emit(&volumes::next_step(&claim, &node.metadata.name))?;

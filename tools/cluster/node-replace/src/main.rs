@@ -55,9 +55,9 @@
 //! of after six minutes.
 //!
 //! The pod of a local volume waits for a node of the same name. Each such claim is
-//! printed as a next step. `--delete-local-volumes` deletes them, and with them their
-//! data: a `StatefulSet` gets a new, empty volume, and any other claim must be applied
-//! again.
+//! printed as a next step: cluster-restore-volume(1) for those that have a backup.
+//! `--delete-local-volumes` deletes the others, and with them their data: a `StatefulSet`
+//! gets a new, empty volume, and any other claim must be applied again.
 //!
 //! # Files
 //!
@@ -160,7 +160,7 @@ struct ReplaceArgs {
     /// With --force, what to do if the host's BMC cannot tell whether it is on
     #[arg(long, value_name = "ACTION", default_value = "stop")]
     if_on: power::IfOn,
-    /// Delete the claims of the node's local volumes, so that their pods start elsewhere without their data
+    /// Delete the node's local claims that have no backup, so that their pods start elsewhere without their data
     #[arg(long)]
     delete_local_volumes: bool,
     /// Start again even if this node was replaced before

@@ -2,7 +2,9 @@
 
 use std::time::Instant;
 
+use cluster_records::volumes::{NodeReport, REPORT};
 use kubernetes::{Client, Node, ObjectMeta, PersistentVolume, Result};
+use platform::Platform;
 use records::NextStep;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -30,7 +32,28 @@ pub(crate) fn delete_claim(api: &Client, claim: &ObjectMeta, deadline: Instant) 
     }
 }
 
-/// Returns the step for a claim that stays.
+/// Whether the node has reported a backup of the claim. Its pod should then not start without that data.
+pub(crate) fn has_backup(platform: &Platform, node: &Node, claim: &ObjectMeta) -> bool {
+    let report =
+        node.metadata.annotations.get(REPORT).and_then(|text| NodeReport::parse(text)).unwrap_or_default();
+    platform.offsite().is_some()
+        && report.claims.get(&claim.uid).is_some_and(|attempt| attempt.saved_at.is_some())
+}
+
+/// Returns the step that brings the claims with a backup to other nodes.
+pub(crate) fn restore_step(claims: &[ObjectMeta], node: &str, document: &str) -> NextStep {
+    let options: String =
+        claims.iter().map(|claim| format!(" --claim {}/{}", claim.namespace, claim.name)).collect();
+    NextStep {
+        on: "your machine".to_owned(),
+        command: format!("cluster-restore-volume apply --identity backup.key{options} {document}"),
+        why: format!(
+            "if the disk of {node} is lost: restores its claims on other nodes; until then their pods wait"
+        ),
+    }
+}
+
+/// Returns the step for a claim that stays, and has no backup.
 pub(crate) fn next_step(claim: &ObjectMeta, node: &str) -> NextStep {
     NextStep {
         on: "a control plane".to_owned(),

@@ -20,7 +20,9 @@ pub(crate) struct WorkloadId {
 impl WorkloadId {
     /// Returns the pod's workload; `None` for a pod of a job, a static or finished pod, and one without a controller.
     pub(crate) fn from_pod(pod: &Pod) -> Option<Self> {
-        let owner = pod.metadata.controller().filter(|owner| owner.kind != "Job")?;
+        // A claim owns the pod that mounts it for a backup.
+        let is_task = |kind: &str| ["Job", "PersistentVolumeClaim"].contains(&kind);
+        let owner = pod.metadata.controller().filter(|owner| !is_task(&owner.kind))?;
         let hash = pod.metadata.labels.get("pod-template-hash").filter(|_| owner.kind == "ReplicaSet");
         let deployment = hash.and_then(|hash| owner.name.strip_suffix(hash.as_str())?.strip_suffix('-'));
         // A daemon set's pod that failed at a shutdown stands for its successor, until the controller replaces it.

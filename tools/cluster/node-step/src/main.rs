@@ -31,7 +31,9 @@ mod backup_timer;
 mod balancer;
 mod chart;
 mod cluster;
+mod corefile;
 mod deletion;
+mod dns;
 mod dry_run;
 mod firewall;
 mod hardening;
@@ -99,6 +101,8 @@ enum Command {
     PodSecurity(WithMode<pod_security::Args>),
     /// Apply a manifest to the cluster
     Manifest(WithMode<cluster::Manifest>),
+    /// Give the cluster's DNS the servers of network.dns
+    Dns(WithMode<()>),
     /// Replace a DNS pod if all run on one node, although another is ready
     SpreadDns(WithMode<()>),
     /// Install or remove an add-on whose files are in DIR/addons; `check` tries its objects against the API
@@ -188,6 +192,7 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::NodeGroups(call) => call.run(step, node_groups::run),
         Command::PodSecurity(call) => call.run(step, pod_security::run),
         Command::Manifest(call) => call.run(step, cluster::apply_manifest),
+        Command::Dns(call) => call.run(step, |step, ()| dns::run(step)),
         Command::SpreadDns(call) => call.run(step, |step, ()| cluster::spread_dns(step)),
         Command::Addon(call) => call.run(step, addon::run),
         Command::BackupTimer(call) => call.run(step, backup_timer::run),

@@ -11,11 +11,13 @@ use crate::step::{CA_CERTIFICATE, Result, Step, exists, read_file};
 const UNIT_DIR: &str = "/etc/systemd/system";
 const AGENT_HEADER: &str = "# Managed by node-agents(1)";
 const ZABBIX_AGENT: &str = "zabbix-agent.service";
-const AGENT_DIRS: [&str; 4] = [
+const AGENT_DIRS: [&str; 6] = [
     "/etc/bareplane/agents",
     "/var/lib/bareplane/undo/node-agents",
     "/var/lib/bareplane/shipper",
     "/var/lib/bareplane/monitor",
+    "/var/lib/bareplane/volume-backups",
+    "/var/cache/bareplane/restic",
 ];
 /// These hold the cluster's keys, its documents, or the registries' logins.
 const COPIES: [&str; 7] = [

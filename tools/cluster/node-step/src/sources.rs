@@ -23,7 +23,7 @@ const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/t
 pub(crate) struct Args {
     /// This host's name in the document
     name: String,
-    /// Its roles, and `monitored`, separated by commas; '' checks only the keys
+    /// Its roles, `monitored` and `backed-up`, separated by commas; '' checks only the keys
     roles: String,
     /// Its version of Kubernetes
     #[arg(value_name = "VERSION")]
@@ -55,6 +55,9 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
         );
     }
     needed.extend((has_role("monitored") && !step.has("zabbix_agentd")).then_some("zabbix-agent"));
+    if has_role("backed-up") && (has_role("control-plane") || has_role("worker")) && !step.has("restic") {
+        needed.push("restic");
+    }
     if needed.is_empty() && args.setup.is_empty() {
         return Ok(());
     }

@@ -28,6 +28,7 @@ impl Validator<'_> {
         }
         match entry.name {
             "metallb" => self.check_address_pool(&format!("{path}.values.addresses"), addon),
+            "cert-manager" => self.check_issuer(&path, addon),
             "elastic" => self.check_elastic(&path, addon),
             "kafka" => self.check_kafka_login(&path),
             _ => {}
@@ -51,6 +52,39 @@ impl Validator<'_> {
             if !is_valid {
                 self.report(format!("{path}.values.{key}"), format!("expected {expected}"));
             }
+        }
+    }
+
+    fn check_issuer(&self, path: &str, addon: &Addon) {
+        let [acme, ca_file, ca_key] = ["acme", "ca_file", "ca_key"].map(|key| addon.values.get(key));
+        if ca_file.is_some_and(|file| !file.as_str().is_some_and(|file| file.starts_with('/'))) {
+            self.report(format!("{path}.values.ca_file"), "expected an absolute path");
+        }
+        if ca_key.is_some_and(|key| key.as_str().and_then(Addon::secret_reference).is_none()) {
+            self.report(format!("{path}.values.ca_key"), "expected env:NAME or file:PATH");
+        }
+
+        match (acme, ca_file, ca_key) {
+            (Some(acme), _, None) => self.check_acme(&format!("{path}.values.acme"), acme),
+            (None, Some(_), Some(_)) => {}
+            _ => self.report_with_hint(
+                path,
+                "it needs one issuer: values.acme, or values.ca_file with values.ca_key",
+                "write `values: {acme: {server: URL}}` for an ACME server",
+            ),
+        }
+    }
+
+    fn check_acme(&self, path: &str, acme: &Value) {
+        if !acme["server"].as_str().is_some_and(|url| url.starts_with("https://")) {
+            self.report(path, "expected `server`, the https URL of the ACME server's directory");
+        }
+        if acme.get("skipTLSVerify").is_some_and(|skips| skips != false) {
+            self.report_with_hint(
+                path,
+                "skipTLSVerify is not supported",
+                "give the server's CA as values.ca_file",
+            );
         }
     }
 

@@ -19,6 +19,11 @@ impl Validator<'_> {
                 "S3 needs logins.backup, with the access key as user and the secret key as password",
             );
         }
+        for host in self.platform.offsite().iter().flat_map(|offsite| offsite.node_logins.keys()) {
+            if self.platform.host(host).is_none() {
+                self.report(format!("cluster.backup.offsite.node_logins.{host}"), "no host has this name");
+            }
+        }
         if self.platform.logins.get("mail").is_some_and(|login| login.token.is_some()) {
             self.report("logins.mail", "expected a user and a password, not a token");
         }

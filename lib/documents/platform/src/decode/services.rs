@@ -57,6 +57,18 @@ pub(super) fn decode_logins(field: &Field) -> Option<Logins> {
     Some(logins)
 }
 
+pub(super) fn decode_node_logins(field: &Field) -> Option<Logins> {
+    let mut logins = Logins::new();
+    for (host, value) in field.entries()? {
+        let Some(login) = decode_login(&value) else { continue };
+        if login.password.is_none() || login.ca_file.is_some() {
+            value.report("expected only the access key as user, and the secret key as password");
+        }
+        logins.insert(host.to_owned(), login);
+    }
+    Some(logins)
+}
+
 pub(super) fn decode_registries(field: &Field) -> Option<Logins> {
     let mut registries = Logins::new();
     for (registry, value) in field.entries()? {

@@ -358,11 +358,19 @@ fn decode_offsite(field: &Field) -> Option<Offsite> {
         endpoint: keys.optional("endpoint", rules::url),
         region: keys.optional_or("region", defaults::offsite_region(), rules::config_token),
         recipients_file: keys.required("recipients_file", rules::path).unwrap_or_default(),
+        node_logins: keys.optional_or(
+            "node_logins",
+            crate::Logins::new(),
+            super::services::decode_node_logins,
+        ),
         keep: keys.optional_or("keep", defaults::offsite_keep(), |f| f.integer(1..=10000)),
     };
     keys.finish();
     if offsite.endpoint.is_some() && offsite.url.starts_with('/') {
         field.report("endpoint is for a url that starts with s3://");
+    }
+    if !offsite.node_logins.is_empty() && offsite.url.starts_with('/') {
+        field.report("node_logins is for a url that starts with s3://");
     }
     Some(offsite)
 }

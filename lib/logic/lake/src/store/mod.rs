@@ -66,7 +66,7 @@ impl Store {
                 names.retain(|name| store.0.join(name).is_dir());
                 Ok(names)
             }
-            Backend::S3(store) => Ok(store.bucket.list_directories()?),
+            Backend::S3(store) => Ok(store.bucket.list_directories("")?),
         }
     }
 

@@ -9,6 +9,7 @@ mod reset;
 mod restore;
 mod rotation;
 mod up;
+mod volumes;
 
 use std::rc::Rc;
 
@@ -29,6 +30,7 @@ pub(crate) enum FlowName {
     ClusterRenew,
     ClusterReset,
     ClusterRestore,
+    ClusterRestoreVolume,
     ClusterUp,
 }
 
@@ -43,6 +45,7 @@ impl FlowName {
             Self::ClusterRenew => self.start(renew::run, words, system),
             Self::ClusterReset => self.start(reset::run, words, system),
             Self::ClusterRestore => self.start(restore::run, words, system),
+            Self::ClusterRestoreVolume => self.start(volumes::run, words, system),
             Self::ClusterUp => self.start(up::run, words, system),
         }
     }
@@ -53,7 +56,7 @@ impl FlowName {
             Self::ClusterBackup | Self::ClusterBundle | Self::ClusterKubeconfig => Risk::Misspelling,
             Self::ClusterReboot | Self::ClusterRenew | Self::ClusterUp => Risk::Exclusion,
             // These delete data.
-            Self::ClusterReset | Self::ClusterRestore => Risk::None,
+            Self::ClusterReset | Self::ClusterRestore | Self::ClusterRestoreVolume => Risk::None,
         }
     }
 

@@ -11,11 +11,12 @@ use platform::SafeDefault;
 use serde::Deserialize;
 
 use super::backup::Verification;
+use super::volumes::steps::{self, Keys};
 use crate::hosts::{Host, Hosts};
 use crate::options::{flag, option};
 use crate::part::{Parts, Phase};
 use crate::remote::{Arg, HostFile, Remote};
-use crate::reply::{Outline, Reply};
+use crate::reply::{HostFinding, Hosted, Outline, Reply};
 use crate::roll::Roll;
 use crate::run::{Outcome, Run, Stop, Verb};
 
@@ -73,6 +74,8 @@ struct Restore {
     /// The control planes' records, for each other.
     members: HostFile,
     plan: Reply,
+    /// Whether no control plane has its former disk, as in a cluster that is built again.
+    has_new_disk: bool,
 }
 
 pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
@@ -88,7 +91,7 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     run.inventory.iter_mut().for_each(|host| host.is_selected &= host.is_node());
     super::require_control_plane(run)?;
     if args.test {
-        return test(run, &args.from);
+        return test(run, &args.from, args.identity.as_deref());
     }
     run.announce_preflight("check", PARTS);
     run.log_in_and_lock()?;
@@ -115,6 +118,11 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     });
     run.findings.is_unresolved |= !remaining.is_empty();
     run.report.lines(remaining);
+
+    if restore.has_new_disk && run.platform().offsite().is_some() {
+        let inner = steps::restore_lost(run, restore.args.identity.as_deref());
+        run.report.records(&[Hosted { host: None, inner }]);
+    }
     Ok(())
 }
 
@@ -151,14 +159,30 @@ fn describe_backup(run: &mut Run, path: &str) -> Outcome<String> {
 }
 
 /// Restores the backup into a scratch etcd on one control plane. That changes nothing, so it needs no lock.
-fn test(run: &mut Run, path: &str) -> Outcome {
+fn test(run: &mut Run, path: &str, identity: Option<&str>) -> Outcome {
     let planes = run.usable_control_planes()?;
     let host = planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
     send_backup(run, &host, path)?;
-    let findings = run.query(&host, &kubeadm_restore(run, "test"))?.findings()?;
+    let mut findings = run.query(&host, &kubeadm_restore(run, "test"))?.findings()?;
+    if run.platform().offsite().is_some() {
+        findings.extend(test_volumes(run, &host, identity)?);
+    }
+
     run.findings.is_unresolved |= findings.iter().any(|finding| finding.is_failing());
     run.report.records(&findings);
     Ok(())
+}
+
+/// Restores a sample of the claims beside the backup, in the run's directory.
+fn test_volumes(run: &mut Run, host: &Hosts, identity: Option<&str>) -> Outcome<Vec<HostFinding>> {
+    let Some(identity) = identity else {
+        run.report.message("the backups of volumes are not tested: that needs --identity");
+        return Ok(Vec::new());
+    };
+
+    let keys = Keys::fetch(run, identity)?;
+    let command = keys.command(run, "test-volumes")?.args(["--dir", &run.host_dirs.disk_path()]);
+    Ok([keys.findings, run.query(host, &command)?.findings()?].concat())
 }
 
 /// Decrypts a backup into the run's directory, and returns its path.
@@ -230,8 +254,8 @@ impl Restore {
         send_backup(run, &planes, &args.from)?;
         let status = run.query(&planes, &kubeadm_restore(run, "status"))?;
         // If all disks are new, cluster-up has to follow.
-        run.findings.is_unresolved |=
-            !status.records::<Member>("etcd-restore")?.iter().any(|member| member.is_set_up);
+        let has_new_disk = !status.records::<Member>("etcd-restore")?.iter().any(|member| member.is_set_up);
+        run.findings.is_unresolved |= has_new_disk;
         let members = run.stage("members.ndjson", &status.text)?;
         let command = kubeadm_restore(run, "plan").arg(Arg::File("--members=", members.clone()));
         let plan = run.query(&planes, &command.args(flag("force", args.force)))?;
@@ -241,7 +265,7 @@ impl Restore {
             let advice = "run `kubeadm reset` on it before it is connected again, then cluster-up";
             run.report.message(format!("{name} is left out, and has the old data: {advice}"));
         }
-        Ok(Self { args, members, plan })
+        Ok(Self { args, members, plan, has_new_disk })
     }
 
     /// Returns when all control planes have reached a phase of kubeadm-restore.

@@ -37,7 +37,7 @@ state() {
   [ ! -e /etc/kubernetes/kubelet.conf ] || [ -e $STATE/kubeadm/init ] || [ -e $STATE/kubeadm/join ] || joined=true
   [ ! -r /etc/kubernetes/pki/ca.crt ] || ca=$(base64 -w0 /etc/kubernetes/pki/ca.crt)
   [ ! -e $journal ] || grep -q '"is_finished": *true' $journal || roll=true
-  for name in monitoring logging renewal approver spread; do [ ! -e /etc/systemd/system/multi-user.target.d/50-bareplane-$name.conf ] || sections+=" $name"; done
+  for name in monitoring logging renewal approver spread volumes; do [ ! -e /etc/systemd/system/multi-user.target.d/50-bareplane-$name.conf ] || sections+=" $name"; done
   [ ! -e /etc/bareplane/agents/backup.json ] || sections+=" offsite"
   [ ! -e /etc/bareplane/firewall.nft ] || sections+=" firewall"
   [ ! -e $STATE/node-groups ] || sections+=" groups"

@@ -330,7 +330,7 @@ impl Cluster {
                 "kubeadm-join" | "kubeadm-upgrade" | "sources" | "cluster-verify" | "cert-expiry"
                 | "spread-dns" | "manifest" | "addon" | "systemctl" | "node-replace" | "reset" | "true"
                 | "pod-security" | "confirm" | "rollback" | "node-agents" | "save-access" | "review-access"
-                | "stop-balancer",
+                | "stop-balancer" | "backup-store" | "dns",
                 ..,
             ]
             | ["sh" | "bash", "-c", _]

@@ -10,6 +10,7 @@ use serde::Deserialize;
 pub(super) struct Metadata {
     pub(super) name: String,
     pub(super) namespace: String,
+    pub(super) uid: String,
     pub(super) generation: u64,
     pub(super) creation_timestamp: Option<String>,
     pub(super) deletion_timestamp: Option<String>,
@@ -30,6 +31,8 @@ pub(super) struct Labels {
     pub(super) job_name: Option<String>,
     #[serde(rename = "bareplane-verify")]
     pub(super) traffic_check: Option<String>,
+    #[serde(rename = "bareplane/claim-helper")]
+    pub(super) claim_helper: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -37,9 +40,16 @@ pub(super) struct Labels {
 pub(super) struct Annotations {
     #[serde(rename = "bareplane/backup")]
     pub(super) backup: Option<String>,
+    #[serde(rename = "bareplane/volume-backups")]
+    pub(super) volume_backups: Option<String>,
 }
 
 impl Metadata {
+    /// Whether it gives a reason for which its data needs no backup.
+    pub(super) fn has_opted_out(&self) -> bool {
+        self.annotations.backup.as_deref().is_some_and(cluster_records::volumes::is_reason)
+    }
+
     pub(super) fn controller(&self) -> Option<&OwnerReference> {
         self.owner_references.iter().find(|owner| owner.controller)
     }
@@ -81,3 +91,12 @@ impl Clock {
 pub(super) const OUTAGE_GRACE: Duration = Duration::from_secs(150);
 /// The time for which anything else may last: Kubernetes' own deadline for a rollout, and the reset of a restart's back-off.
 pub(super) const GRACE: Duration = Duration::from_mins(10);
+
+/// Formats an age in one coarse unit.
+pub(super) fn duration_text(duration: Duration) -> String {
+    match duration.as_secs() / 60 {
+        minutes @ ..120 => format!("{minutes} min"),
+        minutes @ ..2880 => format!("{} h", minutes / 60),
+        minutes => format!("{} days", minutes / 1440),
+    }
+}

@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes::{Condition, Quantity};
-use records::{Finding, Severity};
+use records::Finding;
 use serde::Deserialize;
 
 use super::model::{Object, condition};
 use crate::checks::{comma_list, failure, warning};
-
-const MAX_NAMED_CLAIMS: usize = 20;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -41,7 +39,7 @@ struct Word {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Binding {
     pub(super) access_modes: Vec<String>,
-    phase: String,
+    pub(super) phase: String,
     message: String,
 }
 
@@ -89,24 +87,6 @@ pub(super) fn check_claim(
         "Pending" if in_use.contains(&target) => Some(warning("claim", &target, "it gets no volume")),
         _ => None,
     }
-}
-
-/// A backup of the cluster has the claims, but none of their data.
-pub(super) fn note_claims_without_backup(claims: &[Object<Binding>]) -> Option<Finding> {
-    let is_exposed = |claim: &&Object<Binding>| {
-        claim.status.phase == "Bound" && claim.metadata.annotations.backup.is_none()
-    };
-    let names: Vec<_> = claims
-        .iter()
-        .filter(is_exposed)
-        .map(|claim| format!("{}/{}", claim.metadata.namespace, claim.metadata.name))
-        .collect();
-    let why =
-        format!("nothing is known to back up the data of {} of the {} claims", names.len(), claims.len());
-    let mut finding = warning("claims-without-backup", "persistentvolumeclaims", why);
-    finding.severity = Severity::Info;
-    finding.fix("back them up, and say how in their annotation bareplane/backup");
-    (!names.is_empty()).then(|| finding.with_current(comma_list(names.iter().take(MAX_NAMED_CLAIMS))))
 }
 
 pub(super) fn check_quota(Object { metadata, status, .. }: &Object<Usage>) -> Option<Finding> {

@@ -122,7 +122,38 @@ pub(super) struct PodIndex {
     dead_nodes: BTreeMap<String, Duration>,
     /// By the target of their owner.
     pub(super) owners: BTreeMap<String, Pods>,
-    pub(super) claims_in_use: BTreeSet<String>,
+    pub(super) claims: ClaimUse,
+}
+
+/// The targets of the claims that pods name.
+#[derive(Default)]
+pub(super) struct ClaimUse {
+    pub(super) all: BTreeSet<String>,
+    of_opted_out_pods: BTreeSet<String>,
+    of_other_pods: BTreeSet<String>,
+}
+
+impl ClaimUse {
+    /// Returns the claims of which each pod says that they need no backup.
+    pub(super) fn opted_out(&self) -> BTreeSet<String> {
+        &self.of_opted_out_pods - &self.of_other_pods
+    }
+
+    fn add(&mut self, Object { metadata, spec, status }: &Pod) {
+        for claim in spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref()) {
+            let target = format!("{}/pvc/{}", metadata.namespace, claim.claim_name);
+            self.all.insert(target.clone());
+
+            if matches!(&*status.phase, "Succeeded" | "Failed") {
+                continue;
+            }
+            if metadata.has_opted_out() {
+                self.of_opted_out_pods.insert(target);
+            } else {
+                self.of_other_pods.insert(target);
+            }
+        }
+    }
 }
 
 fn owner(pod: &Pod) -> String {
@@ -156,7 +187,7 @@ impl PodIndex {
             clock,
             dead_nodes: nodes.iter().filter_map(dead_for).collect(),
             owners: BTreeMap::new(),
-            claims_in_use: BTreeSet::new(),
+            claims: ClaimUse::default(),
         }
     }
 
@@ -166,12 +197,10 @@ impl PodIndex {
 
     pub(super) fn add(&mut self, pod: &Pod) {
         let Object { metadata, spec, status } = pod;
-        if metadata.labels.traffic_check.is_some() {
+        if metadata.labels.traffic_check.is_some() || metadata.labels.claim_helper.is_some() {
             return;
         }
-        let claims = spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
-        self.claims_in_use
-            .extend(claims.map(|claim| format!("{}/pvc/{}", metadata.namespace, claim.claim_name)));
+        self.claims.add(pod);
         let is_batch = spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always")
             || metadata.controller().is_some_and(|owner| owner.kind == "Job");
         let (has_ended, is_deleted) =

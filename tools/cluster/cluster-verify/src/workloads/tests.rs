@@ -16,7 +16,7 @@ impl Lists for &[(&str, Value)] {
 }
 
 fn findings(objects: &[(&str, Value)]) -> Vec<Finding> {
-    let mut findings = judge(objects, Clock(values::time::parse_system_time(NOW).unwrap())).findings;
+    let mut findings = judge(objects, None, Clock(values::time::parse_system_time(NOW).unwrap())).findings;
     findings.retain(|finding| finding.status != Status::Pass);
     findings
 }
@@ -165,4 +165,21 @@ fn an_autoscaler_warns_only_at_a_maximum_above_its_minimum() {
     let limits =
         [("TooManyReplicas", 1), ("TooManyReplicas", 3), ("TooFewReplicas", 1), ("ScaleDownLimit", 1)];
     assert_eq!(limits.map(is_reported), [true, false, false, false]);
+}
+
+#[test]
+fn a_certificate_fails_once_its_renewal_is_overdue() {
+    let certificate = |name: &str, renewal_time: &str| {
+        let status =
+            json!({"conditions": [{"type": "Ready", "status": "True"}], "renewalTime": renewal_time});
+        ("certificates", json!({"metadata": {"namespace": "shop", "name": name}, "status": status}))
+    };
+    let objects = [
+        certificate("later", "2026-02-01T00:00:00Z"),
+        certificate("renewing", "2026-01-01T19:30:00Z"),
+        certificate("overdue", "2026-01-01T12:00:00Z"),
+    ];
+
+    let targets: Vec<_> = findings(&objects).into_iter().map(|finding| finding.target).collect();
+    assert_eq!(targets, ["shop/certificate/overdue"]);
 }

@@ -1,5 +1,6 @@
 //! Summarizes the cluster's workloads and Argo CD's applications. `components` adds the findings of cluster-verify.
 
+use cluster_records::alarms::VOLUME_BACKUP;
 use records::Finding;
 
 use super::Survey;
@@ -17,5 +18,13 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
 }
 
 fn summary(probe: &Probe) -> Option<String> {
-    probe.records::<Finding>("finding").into_iter().find(|finding| finding.check == "workloads")?.current
+    let findings = probe.records::<Finding>("finding");
+    let workloads = findings.iter().find(|finding| finding.check == "workloads")?.current.clone()?;
+
+    let mut ages = Vec::new();
+    for finding in findings.iter().filter(|finding| finding.check == VOLUME_BACKUP.check) {
+        let claim = finding.target.replacen("/pvc/", "/", 1);
+        ages.push(format!("{claim}: {}", finding.current.as_deref().unwrap_or("no backup")));
+    }
+    Some([workloads].into_iter().chain(ages).collect::<Vec<_>>().join("; "))
 }

@@ -2,20 +2,23 @@
 
 use std::net::IpAddr;
 
+use cluster_records::volumes::OPT_OUT;
 use data_encoding::BASE64;
-use platform::{Addon, Failover, Listener, Login, METALLB_POOL, Platform, PodSecurity, Role, host_and_port};
+use platform::{
+    Addon, Failover, ISSUER, Listener, Login, METALLB_POOL, Platform, PodSecurity, Role, host_and_port,
+};
 use serde_json::{Map, Value, json};
 use x509::{Bundle, PrivateKey};
 
-use super::failover;
 use super::sections::{read_ca, read_login_files, read_private_key};
 use super::tls::{self, Identity};
+use super::{failover, issuer};
 
 const ELASTIC_VERSION: &str = "8.19.6";
 /// The operator skips a user with a shorter password, and stays ready.
 const MIN_ELASTIC_PASSWORD: usize = 6;
 /// The annotation with the condition for which node-step waits.
-const WAIT_FOR: &str = "bareplane/wait-for";
+pub(super) const WAIT_FOR: &str = "bareplane/wait-for";
 
 /// Returns the resources of a container that carries traffic. Without requests, any busy pod would starve it.
 fn reserved(cpu: &str) -> Value {
@@ -62,6 +65,7 @@ impl Renderer<'_> {
                 json!({"storageClass": {"defaultClass": true, "defaultVolumeType": "local"},
                     "helperImage": {"repository": repository, "tag": tag}})
             }
+            "cert-manager" => issuer::chart_values(),
             "metallb" => self.metallb(),
             "metrics-server" => self.metrics_server(),
             "strimzi" => self.strimzi(),
@@ -100,6 +104,7 @@ impl Renderer<'_> {
     pub(crate) fn manifest(&self) -> cli::Result<Value> {
         let items = match self.addon.name.as_str() {
             METALLB_POOL => self.address_pool(),
+            ISSUER => issuer::objects(self.platform, self.addon)?,
             "elastic" => self.elastic()?,
             _ => self.with_kafka_login(self.kafka())?,
         };
@@ -279,6 +284,10 @@ impl Renderer<'_> {
         if count == 1 {
             // No budget, which would forbid every drain of its node.
             server["spec"]["podDisruptionBudget"] = json!({});
+        } else {
+            // The operator refuses any edit of its claims' template.
+            server["spec"]["nodeSets"][0]["podTemplate"]["metadata"] =
+                json!({"annotations": {OPT_OUT: "Elasticsearch keeps replicas on other nodes"}});
         }
         let mut kibana = endpoints.kibana.as_ref().map(|_| {
             json!({"apiVersion": "kibana.k8s.elastic.co/v1", "kind": "Kibana",
@@ -365,11 +374,16 @@ impl Renderer<'_> {
         }
         let spread = json!({"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
             "nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": {"strimzi.io/pool-name": "nodes"}}});
+        let mut template = json!({"pod": {"topologySpreadConstraints": [spread]}});
+        if replicas > 1 {
+            template["persistentVolumeClaim"] =
+                json!({"metadata": {"annotations": {OPT_OUT: "Kafka keeps replicas on other nodes"}}});
+        }
         vec![
             json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaNodePool",
                 "metadata": {"name": "nodes", "labels": {"strimzi.io/cluster": "main"}},
                 "spec": {"replicas": replicas, "roles": ["controller", "broker"], "storage": storage, "resources": self.resources(),
-                    "template": {"pod": {"topologySpreadConstraints": [spread]}}}}),
+                    "template": template}}),
             json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "Kafka",
                 "metadata": {"name": "main", "annotations": {WAIT_FOR: "condition=Ready"}}, "spec": {"kafka": kafka}}),
         ]
@@ -424,7 +438,7 @@ pub(crate) fn secret(name: &str, entries: &[(&str, &str)]) -> Value {
 }
 
 /// Merges mappings as Helm does. A null stays, so that Helm removes the chart's default.
-fn merge(base: &mut Value, overrides: Value) {
+pub(super) fn merge(base: &mut Value, overrides: Value) {
     match (base, overrides) {
         (Value::Object(base), Value::Object(overrides)) => {
             overrides

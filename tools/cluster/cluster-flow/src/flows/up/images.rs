@@ -30,6 +30,10 @@ pub(super) fn of_manifest(text: &str) -> BTreeSet<String> {
         let containers =
             ["containers", "initContainers"].into_iter().filter_map(|key| value[key].as_array()).flatten();
         images.extend(containers.filter_map(|container| container["image"].as_str()).map(str::to_owned));
+        // cert-manager starts this image itself, for each challenge.
+        let solver = value.as_str().and_then(|argument| argument.strip_prefix("--acme-http01-solver-image="));
+        images.extend(solver.map(str::to_owned));
+
         let members = value.as_object().into_iter().flat_map(serde_json::Map::values);
         members.chain(value.as_array().into_iter().flatten()).for_each(|child| collect(child, images));
     }

@@ -15,6 +15,7 @@ mod directory;
 mod failover;
 mod images;
 mod impossible;
+mod issuer;
 mod kubeadm;
 mod kubelet_certificates;
 mod machines;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::parts::{Monitoring, Network, Packages, Repositories, Selection, Upgrade};
+use super::parts::{Monitoring, Network, Packages, Repositories, Selection, Upgrade, Volumes};
 use super::{Up, calico};
 use crate::hosts::Hosts;
 use crate::local::words;
@@ -249,12 +249,18 @@ pub(super) fn check_and_complete(run: &mut Run, up: &mut Up) -> Outcome {
 
 /// Checks the keys, and that the repositories will have the packages that the hosts lack.
 fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -> Outcome<Vec<HostFinding>> {
-    let roles = match (up.selects(&Packages), up.selects(&Monitoring) && run.platform().monitoring.is_some())
-    {
-        (false, _) => "",
-        (true, false) => "{roles}",
-        (true, true) => "{roles},monitored",
-    };
+    let mut roles = Vec::new();
+    if up.selects(&Packages) {
+        roles.push("{roles}");
+        if up.selects(&Monitoring) && run.platform().monitoring.is_some() {
+            roles.push("monitored");
+        }
+        if up.selects(&Volumes) && run.platform().offsite().is_some() {
+            roles.push("backed-up");
+        }
+    }
+    let roles = roles.join(",");
+
     let setup =
         nodes.filter(|_| up.selects(&Repositories)).map_or_default(|nodes| up.sources.repository_args(nodes));
     if roles.is_empty() && setup.is_empty() {
@@ -263,7 +269,7 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
     let containerd = nodes.map_or_default(|_| up.sources.containerd(run));
     let command = Remote::node_step("sources", Verb::Plan)
         .using(if setup.is_empty() { &[] } else { &["repo-setup"] })
-        .args(["{name}", roles, "{kubernetes}", &containerd])
+        .args(["{name}", &roles, "{kubernetes}", &containerd])
         .args(setup);
     Ok(run.query(hosts, &command.timeout(NO_TIME_LIMIT))?.findings()?)
 }

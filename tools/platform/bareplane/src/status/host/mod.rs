@@ -75,12 +75,13 @@ impl Settings {
         [timeout, check_timeout]: [Duration; 2],
     ) -> Result<Self> {
         let mut reduced = platform.without_addons();
-        // An off-site store is not valid without its login.
-        reduced.cluster.backup.offsite = None;
+        // An off-site store is not valid without its login. That has only the location of the secret.
+        reduced.logins.retain(|name, _| name == "backup");
         let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
         if let Some(sections) = document.as_object_mut() {
             sections.retain(|name, _| {
-                ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
+                ["version", "cluster", "network", "load_balancing", "hosts", "logins"]
+                    .contains(&name.as_str())
             });
         }
         let names = |is_selected: &dyn Fn(&platform::Host) -> bool| -> Vec<_> {

@@ -30,6 +30,7 @@ mod spread;
 mod updates;
 mod upgrade;
 mod verify;
+mod volumes;
 
 use cli::Error;
 
@@ -37,7 +38,7 @@ pub(super) use self::{
     addons::Addons, balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init, join::Join,
     kubeconfig::Kubeconfig, monitoring::Monitoring, network::Network, nodes::NodePreparation,
     packages::Packages, reconfigure::Reconfigure, renewal::Renewal, repositories::Repositories,
-    runtime::Runtime, upgrade::Upgrade, verify::Verify,
+    runtime::Runtime, upgrade::Upgrade, verify::Verify, volumes::Volumes,
 };
 use super::Up;
 use crate::part::{ListedPart, Parts};
@@ -59,6 +60,7 @@ const PARTS: &Parts<Up> = &[
     &balancers::Balancers,
     &reconfigure::Reconfigure,
     &init::Init,
+    &volumes::LostVolumes,
     &access::RestoredAccess,
     &pod_security::PodSecurity::OfNewCluster,
     &join::Join,
@@ -73,6 +75,7 @@ const PARTS: &Parts<Up> = &[
     &logging::Logging,
     &updates::Updates,
     &offsite::Offsite,
+    &volumes::Volumes,
     &hardening::Hardening,
     &recheck::Recheck,
 ];
@@ -84,7 +87,7 @@ const SUBJECTS: [(&str, &str); 9] = [
     ("balancers", "load_balancing listeners haproxy keepalived lb"),
     ("reconfigure", "encryption audit oidc pod_security kubelet_certificates api_server"),
     ("groups", "node_groups labels taints"),
-    ("network", "cni calico"),
+    ("network", "cni calico dns"),
     ("renewal", "certificate_renewal"),
     ("addons", "tls"),
     ("updates", "image_updates"),

@@ -1,4 +1,4 @@
-//! The part `network`: Calico's manifest, or the add-on of another network plugin.
+//! The part `network`: Calico's manifest or the add-on of another network plugin, and the site's name servers.
 
 use platform::Addon;
 
@@ -53,7 +53,8 @@ impl Part<Up> for Network {
         if let Some(manifest) = up.sources.calico_manifest.as_ref().filter(|_| !run.has_cluster()) {
             run.plan_creation(&format!("{SHARED_DIR}/{}", manifest.name()));
         }
-        converge_manifest(run, up, Verb::Plan)
+        converge_manifest(run, up, Verb::Plan)?;
+        converge_dns(run, up, Verb::Plan)
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
@@ -64,7 +65,8 @@ impl Part<Up> for Network {
             calico::compare_versions(run, up)?;
             run.report_differences()?;
         }
-        converge_manifest(run, up, Verb::Apply)
+        converge_manifest(run, up, Verb::Apply)?;
+        converge_dns(run, up, Verb::Apply)
     }
 }
 
@@ -75,6 +77,22 @@ pub(super) fn converge_manifest(run: &mut Run, up: &Up, verb: Verb) -> Outcome {
         }
         _ => Ok(()),
     }
+}
+
+fn converge_dns(run: &mut Run, up: &Up, verb: Verb) -> Outcome {
+    let is_changed = |key: &str| key == "network.dns" || key.starts_with("network.dns.");
+    let was_removed = up.applied.changes.iter().any(|change| is_changed(&change.key));
+    if run.platform().network.dns.is_none() && !was_removed {
+        return Ok(());
+    }
+
+    if run.has_cluster() {
+        return run.step(&run.seed(), &Remote::node_step("dns", verb));
+    }
+    if verb == Verb::Plan {
+        run.plan_creation("Corefile of CoreDNS");
+    }
+    Ok(())
 }
 
 /// Whether the add-on is the network plugin, which must run before the verification.

@@ -1,0 +1,123 @@
+//! Binds a claim to the new volume that a restore has filled. The former volume stays, with its data.
+
+use cli::{Error, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::api::{Api, Progress};
+use super::hold::POD_TIMEOUT;
+use super::objects::{Claim, ClaimName, ORIGIN, RESTORED_FROM, Volume};
+
+/// The annotations in which Kubernetes records how a claim was bound.
+const BINDING_PREFIXES: [&str; 3] =
+    ["pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/"];
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Rebind {
+    volume: String,
+    reclaim_policy: String,
+    /// The claim to create. A claim cannot change its volume.
+    claim: Value,
+    /// The volume that the claim had.
+    pub(crate) former_volume: Option<String>,
+}
+
+impl Rebind {
+    /// `claim` gets the labels, annotations and owners of the present one, by which Helm and Argo CD know it.
+    pub(crate) fn new(api: &Api, filled: &ClaimName, target: &ClaimName, mut claim: Value) -> Result<Self> {
+        let volume = api.volume_of(&api.get(&filled.path())?)?;
+        let volume =
+            volume.ok_or_else(|| Error::unavailable(format!("reading {filled}"), "it has no volume"))?;
+        claim["spec"]["volumeName"] = volume.metadata.name.as_str().into();
+
+        let mut former_volume = None;
+        if let Some(present) = api.find::<Value>(&target.path())? {
+            former_volume = present["spec"]["volumeName"].as_str().map(str::to_owned);
+            for field in ["labels", "ownerReferences"] {
+                claim["metadata"][field] = present["metadata"][field].clone();
+            }
+            for (key, value) in present["metadata"]["annotations"].as_object().into_iter().flatten() {
+                let is_of_binding = BINDING_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+                if !is_of_binding && ![ORIGIN, RESTORED_FROM].contains(&key.as_str()) {
+                    claim["metadata"]["annotations"][key] = value.clone();
+                }
+            }
+        }
+
+        let reclaim_policy = volume.spec.persistent_volume_reclaim_policy;
+        Ok(Self { volume: volume.metadata.name, reclaim_policy, claim, former_volume })
+    }
+
+    /// Keeps the new volume from being deleted with the temporary claim.
+    pub(crate) fn protect(&self, api: &Api) -> Result<()> {
+        set_reclaim_policy(api, &self.volume, "Retain")
+    }
+
+    pub(crate) fn bind(&self, api: &Api, target: &ClaimName) -> Result<()> {
+        api.wait_until(&format!("binding {target} to {}", self.volume), POD_TIMEOUT, || {
+            self.advance(api, target)
+        })?;
+
+        // A StatefulSet may have been quicker to create the claim.
+        let annotations = &self.claim["metadata"]["annotations"];
+        api.patch(&target.path(), &json!({"metadata": {"annotations": annotations}}))?;
+        set_reclaim_policy(api, &self.volume, &self.reclaim_policy)
+    }
+
+    fn advance(&self, api: &Api, target: &ClaimName) -> Result<Progress> {
+        // The volume is read first: its reference is then never newer than the claim.
+        let volume: Volume = api.get(&Volume::path_of(&self.volume))?;
+        let claim: Option<Claim> = api.find(&target.path())?;
+        self.reserve(api, &volume, target, claim.as_ref())?;
+
+        let Some(claim) = claim else {
+            api.create(&target.collection_path(), &self.claim)?;
+            return Ok(Progress::Waiting("the claim is not bound".to_owned()));
+        };
+        let is_deleted = claim.metadata.deletion_timestamp.is_some();
+        if claim.spec.volume_name.as_ref() == Some(&self.volume) && !is_deleted {
+            let is_bound = claim.bound_volume().is_some();
+            return Ok(if is_bound {
+                Progress::Done
+            } else {
+                Progress::Waiting("the claim is not bound".to_owned())
+            });
+        }
+
+        if let Some(other) = api.volume_of(&claim)? {
+            set_reclaim_policy(api, &other.metadata.name, "Retain")?;
+        }
+        // Even a pod that has ended keeps its claim from being deleted.
+        for pod in api.pods_of(target)? {
+            api.delete(&pod.path(), &pod.metadata.uid, None)?;
+        }
+        api.delete(&target.path(), &claim.metadata.uid, None)?;
+        if api.find::<Claim>(&target.path())?.is_none() {
+            api.create(&target.collection_path(), &self.claim)?;
+        }
+        Ok(Progress::Waiting("the former claim still exists".to_owned()))
+    }
+
+    /// Reserves the volume for any claim of the target's name, unless the present one has it.
+    fn reserve(&self, api: &Api, volume: &Volume, target: &ClaimName, claim: Option<&Claim>) -> Result<()> {
+        let is_reserved = volume.spec.claim_ref.as_ref().is_some_and(|reference| {
+            let is_current =
+                reference.uid.is_empty() || claim.is_some_and(|claim| claim.metadata.uid == reference.uid);
+            reference.name == target.name && is_current
+        });
+        if is_reserved {
+            return Ok(());
+        }
+
+        let reference =
+            json!({"namespace": target.namespace, "name": target.name, "uid": null, "resourceVersion": null});
+        // With this annotation, Kubernetes would take the reservation for its own, and might withdraw it.
+        let annotations = json!({"pv.kubernetes.io/bound-by-controller": null});
+        let patch = json!({"metadata": {"annotations": annotations}, "spec": {"claimRef": reference}});
+        api.patch(&Volume::path_of(&self.volume), &patch)
+    }
+}
+
+fn set_reclaim_policy(api: &Api, volume: &str, policy: &str) -> Result<()> {
+    api.patch(&Volume::path_of(volume), &json!({"spec": {"persistentVolumeReclaimPolicy": policy}}))
+}
