@@ -6,12 +6,15 @@
 #   need_package_mirror    builds a signed apt mirror of the Kubernetes packages in $PACKAGE_MIRROR
 #
 # Images and packages exist for two minor versions, so that a cluster can be upgraded. With DEFAULT_VERSIONS=yes they
-# are the version that `bareplane init` writes and the next one, and the mirror also has containerd 2. conda-forge lacks
-# these, so they are built from their Go modules.
+# are the version that `bareplane init` writes and the next one, and the mirror also has containerd 2; with `former`, the
+# version that it wrote in 0.3.0 and the next one. conda-forge lacks these, so they are built from their Go modules.
 
 KUBERNETES_VERSION=1.34.3
 PREVIOUS_KUBERNETES_VERSION=1.33.4
-[ -z "${DEFAULT_VERSIONS:-}" ] || PREVIOUS_KUBERNETES_VERSION=1.36.3 KUBERNETES_VERSION=1.37.2
+case ${DEFAULT_VERSIONS:-} in
+  yes) PREVIOUS_KUBERNETES_VERSION=1.37.4 KUBERNETES_VERSION=1.38.0 ;;
+  former) PREVIOUS_KUBERNETES_VERSION=1.36.3 KUBERNETES_VERSION=1.37.4 ;;
+esac
 NODE_VERSIONS=("$PREVIOUS_KUBERNETES_VERSION" "$KUBERNETES_VERSION")
 KUBERNETES=$ORACLES_CACHE/kubernetes-server=$KUBERNETES_VERSION
 IMAGES=$ORACLES_CACHE/node-images-$PREVIOUS_KUBERNETES_VERSION-$KUBERNETES_VERSION
