@@ -100,6 +100,8 @@ pub struct Reply {
     pub status: u16,
     /// The version of the resource, if the BMC has sent one.
     pub etag: Option<String>,
+    /// The path in the header `Location`, such as that of a task.
+    pub location: Option<String>,
     /// The text of the body.
     pub body: String,
 }
@@ -351,8 +353,10 @@ impl<'a> Bmc<'a> {
             request = request.header("if-match", etag);
         }
         let response = self.send(&self.authenticated(request))?;
-        let (status, etag) = (response.status(), response.header("etag").map(str::to_owned));
-        Ok(Reply { status, etag, body: response.text(MAX_RESOURCE_BYTES).unwrap_or_default() })
+        let status = response.status();
+        let etag = response.header("etag").map(str::to_owned);
+        let location = response.header("location").map(|location| location_path(location).to_owned());
+        Ok(Reply { status, etag, location, body: response.text(MAX_RESOURCE_BYTES).unwrap_or_default() })
     }
 
     /// Adds the session token or the basic authentication header to a request.

@@ -1,99 +1,126 @@
-//! Makes a system that is off boot once from its virtual CD. The vendors' rules are those that Ironic and sushy record.
+//! Boots a system once from an image. The power is cut last, and a failure restores what was found.
 
-use cli::{Error, Result};
-use serde_json::{Value, json};
+use std::time::Duration;
 
-use crate::server::{Server, items, path};
+use cli::Result;
+use process::ShutdownInhibitor;
 
-/// This model lists `UsbCd` like the others of Supermicro, but needs `Cd`.
-const SUPERMICRO_WITH_CD: &str = "ARS-111GL-NHR";
+use crate::boot_device::BootDevice;
+use crate::media::{self, Media};
+use crate::power::{self, Switch};
+use crate::resources::PowerState;
+use crate::server::Server;
 
-fn is_made_by(system: &Value, vendor: &str) -> bool {
-    system["Manufacturer"].as_str().is_some_and(|name| name.to_lowercase().starts_with(vendor))
+/// The time for each of the boot device, the drives and the power after a failure.
+const RESTORE_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The last part of the system that may have changed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Media,
+    BootDevice,
+    Power,
 }
 
-fn cd_target(system: &Value) -> &'static str {
-    let has_usb_cd = items(&system["Boot"]["BootSourceOverrideTarget@Redfish.AllowableValues"])
-        .any(|target| target == "UsbCd");
-    if is_made_by(system, "supermicro") && has_usb_cd && system["Model"] != SUPERMICRO_WITH_CD {
-        "UsbCd"
-    } else {
-        "Cd"
+pub(crate) struct Boot<'a> {
+    media: &'a Media,
+    image: &'a str,
+    device: BootDevice,
+    switch_on: Switch,
+    switch_off: Switch,
+    found_power: PowerState,
+}
+
+impl<'a> Boot<'a> {
+    /// Reads all that the boot needs, and changes nothing.
+    pub(crate) fn prepare(server: &Server, media: &'a Media, image: &'a str) -> Result<Self> {
+        Ok(Self {
+            media,
+            image,
+            device: BootDevice::find(server)?,
+            switch_on: Switch::find(server, true)?,
+            switch_off: Switch::find(server, false)?,
+            found_power: power::state(server)?,
+        })
     }
-}
 
-/// Only the firmware 6 and 7 of iDRAC 9 boots its virtual CD by the standard override.
-fn dell_attributes(manager: &Value) -> Option<String> {
-    let major = manager["FirmwareVersion"].as_str().and_then(|version| version.split('.').next());
-    let id = format!("/{}", manager["Id"].as_str().unwrap_or_default());
-    let linked =
-        items(&manager["Links"]["Oem"]["Dell"]["DellAttributes"]).map(path).find(|link| link.ends_with(&id));
-    (!matches!(major, Some("6" | "7")))
-        .then(|| linked.map_or_else(|| format!("{}/Attributes", path(manager)), str::to_owned))
-}
-
-/// Changes a resource, and reads one of the properties back.
-fn set(server: &Server, target: &str, section: &str, properties: &Value, decisive: &str) -> Result<Value> {
-    server.check("the boot device", &server.patch(target, &json!({section: properties}))?)?;
-    let current = server.get(&json!({"@odata.id": target}))?[section].take();
-    if current[decisive] != properties[decisive] {
-        return Err(Error::unavailable(
-            server.scope.name,
-            format!("it has accepted the boot device, but still has {}", current[decisive]),
-        ));
+    pub(crate) fn run(&self, server: &Server) -> Result<()> {
+        let _inhibitor = ShutdownInhibitor::acquire();
+        let mut stage = Stage::Media;
+        self.advance(server, &mut stage).inspect_err(|_| self.restore(server, stage))
     }
-    Ok(current)
-}
 
-pub(crate) fn once_from_cd(server: &Server) -> Result<()> {
-    let system = server.system();
-    if is_made_by(system, "dell")
-        && let Some(attributes) = server.managers()?.first().and_then(dell_attributes)
-    {
-        let properties =
-            json!({"ServerBoot.1.BootOnce": "Enabled", "ServerBoot.1.FirstBootDevice": "VCD-DVD"});
-        return set(server, &attributes, "Attributes", &properties, "ServerBoot.1.FirstBootDevice").map(drop);
-    }
-    let link = &system["@Redfish.Settings"]["SettingsObject"];
-    let pending = (!path(link).is_empty()).then(|| server.get(link)).transpose()?;
-    let has_override =
-        pending.is_some_and(|settings| !settings["Boot"]["BootSourceOverrideTarget"].is_null());
-    let target = path(if has_override { link } else { system });
-    let set_override =
-        |properties: &Value| set(server, target, "Boot", properties, "BootSourceOverrideTarget");
-    let without_mode =
-        json!({"BootSourceOverrideTarget": cd_target(system), "BootSourceOverrideEnabled": "Once"});
-    let mut with_mode = without_mode.clone();
-    with_mode["BootSourceOverrideMode"] = "UEFI".into();
-    // Setting the mode again can reset Secure Boot, but the BMCs of Supermicro and AMI need it in each request.
-    let current = match system["Boot"]["BootSourceOverrideMode"].as_str() {
-        None => set_override(&without_mode),
-        Some("UEFI") if !is_made_by(system, "supermicro") => {
-            set_override(&without_mode).or_else(|_| set_override(&with_mode))
+    fn advance(&self, server: &Server, stage: &mut Stage) -> Result<()> {
+        for drive in self.media.inserted(None) {
+            media::eject(server, drive)?;
         }
-        Some(_) => set_override(&with_mode),
-    }?;
-    if current["BootSourceOverrideEnabled"] == "Continuous" {
-        cli::warn(format!(
-            "{}: it keeps the boot device, so the image boots until it is ejected",
-            server.scope.name
-        ));
+        self.media.insert(server, self.image)?;
+
+        *stage = Stage::BootDevice;
+        let is_chosen = self.choose_cd(server)?;
+
+        *stage = Stage::Power;
+        if power::state(server)? != PowerState::Off {
+            self.switch_off.apply(server)?;
+        }
+
+        // A server that was starting may have used up the choice, and a BMC may drop the image with the power.
+        if !self.media.has_image(server, self.image)? {
+            self.media.insert(server, self.image)?;
+        }
+        if !is_chosen || self.device.has_lost_cd(server)? {
+            server.scope.wait_until("it still refuses the boot device", || self.choose_cd(server))?;
+        }
+        self.switch_on.apply(server)
     }
-    Ok(())
+
+    /// Returns false if the server's state forbids it. A server without a system never leaves its self-test.
+    fn choose_cd(&self, server: &Server) -> Result<bool> {
+        match self.device.choose_cd(server)? {
+            Ok(()) => Ok(true),
+            Err(refusal) if refusal.is_state_conflict() => Ok(false),
+            Err(refusal) => Err(refusal.to_error(server.scope.name, "the boot device")),
+        }
+    }
+
+    /// A server that was on is switched on last, so that it boots its own disk.
+    fn restore(&self, server: &Server, stage: Stage) {
+        let was_off = matches!(self.found_power, PowerState::Off | PowerState::PoweringOff);
+        if stage == Stage::Power && was_off {
+            restore_part(server, "power", |server| self.restore_power_off(server));
+        }
+        if stage >= Stage::BootDevice {
+            restore_part(server, "boot device", |server| self.device.restore(server));
+        }
+        restore_part(server, "virtual CD", |server| self.media.restore(server));
+        if stage == Stage::Power && !was_off {
+            restore_part(server, "power", |server| self.restore_power_on(server));
+        }
+    }
+
+    fn restore_power_off(&self, server: &Server) -> Result<()> {
+        if power::state(server)? == PowerState::Off {
+            return Ok(());
+        }
+        self.switch_off.apply(server)
+    }
+
+    fn restore_power_on(&self, server: &Server) -> Result<()> {
+        server.scope.wait_until("it is still switching off", || {
+            Ok(power::state(server)? != PowerState::PoweringOff)
+        })?;
+        if power::state(server)? != PowerState::Off {
+            return Ok(());
+        }
+
+        self.switch_on.apply(server)?;
+        cli::warn(format!("{}: its power was cut, and it is on again", server.scope.name));
+        Ok(())
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_two_versions_of_idrac_take_the_standard_override() {
-        let needs_attributes = |version: &str| {
-            dell_attributes(&json!({"@odata.id": "/m", "FirmwareVersion": version})).is_some()
-        };
-        assert_eq!(
-            ["2.86.86.86", "5.10.50.00", "6.10.80.00", "7.00.00.00", "1.20.25.00"].map(needs_attributes),
-            [true, true, false, false, true]
-        );
+fn restore_part(server: &Server, part: &str, restore: impl FnOnce(&Server) -> Result<()>) {
+    if let Err(error) = server.with_extra_time(RESTORE_TIMEOUT, restore) {
+        cli::warn(format!("the {part} may not be as it was found: {error}"));
     }
 }

@@ -9,6 +9,8 @@ use http_client::{Client, Options, Trust};
 use platform::install::MachineUuid;
 use platform::{BmcKind, Host, Platform};
 
+use crate::power::{self, Switch};
+use crate::resources::PowerState;
 use crate::server::Server;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,20 +21,23 @@ const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
     pub(crate) name: &'a str,
-    run: &'a RunContext,
+    pub(crate) run: &'a RunContext,
 }
 
 impl Scope<'_> {
     /// Waits a moment. Fails with `state` if the time is up.
     pub(crate) fn pause(self, state: &str) -> Result<()> {
-        self.run.stop.sleep(POLL_INTERVAL);
-        match () {
-            () if self.run.stop.is_requested() => Err(Error::unavailable(self.name, self.run.stop.reason())),
-            () if Instant::now() + POLL_INTERVAL > self.run.deadline => {
-                Err(Error::unavailable(self.name, format!("{state} after --timeout")))
-            }
-            () => Ok(()),
+        self.pause_for(POLL_INTERVAL, state)
+    }
+
+    pub(crate) fn pause_for(self, time: Duration, state: &str) -> Result<()> {
+        if self.run.stop.sleep(time) {
+            return Err(Error::unavailable(self.name, self.run.stop.reason()));
         }
+        if Instant::now() + POLL_INTERVAL > self.run.deadline {
+            return Err(Error::unavailable(self.name, format!("{state} after --timeout")));
+        }
+        Ok(())
     }
 
     pub(crate) fn wait_until(self, state: &str, mut is_reached: impl FnMut() -> Result<bool>) -> Result<()> {
@@ -113,15 +118,7 @@ pub(crate) fn with_controller<T>(
         deadline,
         stop,
     };
-    let with_own_hint = |error: redfish::Error| match error.code {
-        "auth" => error.hint("correct logins.bmc, or the host's bmc.user and bmc.password"),
-        "certificate" => error.hint("give the host bmc.fingerprint or bmc.ca_file"),
-        _ => error,
-    };
-    work(Controller::Redfish(Server::new(
-        redfish::Bmc::open(&address, &options, None).map_err(with_own_hint).context(name)?,
-        scope,
-    )?))
+    work(Controller::Redfish(Server::open(&address, &options, scope)?))
 }
 
 impl Controller<'_> {
@@ -131,7 +128,7 @@ impl Controller<'_> {
             Self::Redfish(server) => Ok(server
                 .systems
                 .iter()
-                .map(|system| system["UUID"].as_str().unwrap_or_default().to_lowercase())
+                .map(|system| system.uuid.as_deref().unwrap_or_default().to_lowercase())
                 .collect()),
             // Most BMCs have the byte order of SMBIOS.
             Self::Ipmi { bmc, scope } => Ok(vec![
@@ -157,7 +154,11 @@ impl Controller<'_> {
     /// Returns whether it is on; `None` in between.
     pub(crate) fn power(&mut self) -> Result<Option<bool>> {
         match self {
-            Self::Redfish(server) => server.power(),
+            Self::Redfish(server) => match power::state(server)? {
+                PowerState::On => Ok(Some(true)),
+                PowerState::Off => Ok(Some(false)),
+                _ => Ok(None),
+            },
             Self::Ipmi { bmc, scope } => {
                 bmc.is_power_on().map_err(|error| error.reason).map(Some).context(scope.name)
             }
@@ -166,7 +167,7 @@ impl Controller<'_> {
 
     pub(crate) fn switch(&mut self, is_on: bool) -> Result<()> {
         match self {
-            Self::Redfish(server) => server.switch(is_on),
+            Self::Redfish(server) => Switch::find(server, is_on)?.apply(server),
             Self::Ipmi { bmc, scope } => {
                 bmc.set_power(is_on).map_err(|error| error.reason).context(scope.name)?;
                 scope.wait_until("its power has not changed", || {

@@ -3,16 +3,17 @@
 use base_image_records::{Machine, MachineDisk, MachineInterface};
 use serde_json::Value;
 
-use crate::server::{Server, items};
+use crate::resources::Link;
+use crate::server::Server;
 
 /// Many BMCs list no parts while the machine is off, so a failure is only a warning.
 pub(crate) fn describe(server: &Server) -> Machine {
     let (system, text) = (server.system(), |value: &Value| {
         value.as_str().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
     });
-    let members = |name: &str| {
+    let members = |name: &str, link: &Option<Link>| {
         server
-            .members(&system[name])
+            .members::<Value>(link.as_ref())
             .inspect_err(|error| cli::warn(format!("{name} is not listed: {error}")))
             .unwrap_or_default()
     };
@@ -33,18 +34,23 @@ pub(crate) fn describe(server: &Server) -> Machine {
         is_up: port["LinkStatus"].as_str().map(|status| status == "LinkUp"),
     };
     Machine {
-        description: ["Manufacturer", "Model", "SerialNumber"]
-            .iter()
-            .filter_map(|key| text(&system[key]))
+        description: [&system.manufacturer, &system.model, &system.serial_number]
+            .into_iter()
+            .flatten()
+            .map(|text| text.trim())
+            .filter(|text| !text.is_empty())
             .collect::<Vec<_>>()
             .join(" "),
-        disks: members("Storage")
+        disks: members("Storage", &system.storage)
             .iter()
-            .flat_map(|storage| items(&storage["Drives"]))
-            .filter_map(|link| server.get(link).ok())
+            .flat_map(|storage| storage["Drives"].as_array().into_iter().flatten())
+            .filter_map(|link| server.get(link["@odata.id"].as_str()?).ok())
             .map(disk)
             .collect(),
-        interfaces: members("EthernetInterfaces").iter().map(interface).collect(),
+        interfaces: members("EthernetInterfaces", &system.ethernet_interfaces)
+            .iter()
+            .map(interface)
+            .collect(),
         ..Machine::default()
     }
 }

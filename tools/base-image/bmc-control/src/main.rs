@@ -21,13 +21,21 @@
 //! - `pin`: prints each machine with its disks and interfaces, and writes the `uuid` of the hosts without one into the
 //!   document. Compare the serial numbers with your inventory first. It never replaces a UUID
 //! - `on`, `off`: `off` cuts the power without a shutdown, and asks no cluster
-//! - `boot`: switches off, inserts the image as a virtual CD, sets a one-time override, and switches on. A server that is on
-//!   is refused unless `--reboot` names it, and left alone if it has this image already
+//! - `boot`: inserts the image as a virtual CD, chooses it for one boot, and only then switches off and on. A server that is
+//!   on is refused unless `--reboot` names it, and left alone if it has this image already
 //! - `eject`: removes the image of `--image`, or else any
 //!
 //! IPMI has no virtual media, so it has only the first three. `legacy_ciphers` is not supported: use IPMI for such a BMC.
-//! The image's server must answer range requests, and its URL have no query. The differences of Dell, HPE, Lenovo,
-//! Supermicro and `OpenBMC` are handled as their users report them; no vendor's BMC has been tested.
+//! The image's server must answer range requests, and its URL have no query. docs/bmcs.md lists the vendors' differences
+//! that are handled; no vendor's BMC has been tested.
+//!
+//! # If a boot fails
+//!
+//! After a failure, a signal or the end of `--timeout`, the drives, the boot device and the power are put back as they were
+//! found. Each may take another minute, and a warning names what could not be put back. No change is printed.
+//!
+//! An iLO takes no boot device while its server is in the self-test, so that server is switched off first. An iDRAC 7 or 8
+//! cannot show its boot device, and is put back to the normal order.
 //!
 //! # Exit status
 //!
@@ -35,10 +43,14 @@
 //! request; 3 the BMC does not answer, or does not reach the state in time.
 
 mod boot;
+mod boot_device;
 mod connect;
 mod facts;
 mod media;
 mod pin;
+mod power;
+mod refusal;
+mod resources;
 mod server;
 
 use std::process::ExitCode;
@@ -48,8 +60,11 @@ use cli::{Answer, Error, Input, Out, RunContext};
 use platform::Host;
 use records::{Change, Finding, Rule, Severity, Status};
 
+use crate::boot::Boot;
 use crate::connect::Controller;
 use crate::media::Media;
+use crate::resources::Drive;
+use crate::server::Server;
 
 #[derive(Parser)]
 struct Args {
@@ -130,10 +145,14 @@ struct Changes<'a> {
 
 impl Changes<'_> {
     fn make(&mut self, part: &str, diff: &str, change: impl FnOnce() -> cli::Result<()>) -> cli::Result<()> {
-        self.is_pending = self.is_plan;
         if !self.is_plan {
             change()?;
         }
+        self.print(part, diff)
+    }
+
+    fn print(&mut self, part: &str, diff: &str) -> cli::Result<()> {
+        self.is_pending = self.is_plan;
         let target = format!("{}/{part}", self.host.name);
         self.out.emit(&Change {
             target,
@@ -212,24 +231,48 @@ fn control(
             .hint("use kind: redfish, or attach the image by hand"));
         }
     };
-    let (media, image) = (Media::find(server)?, args.image.as_deref());
-    if args.action == Action::Boot && power != Some(false) {
-        if args.reboot.is_none() {
-            let fix = format!("if its work may be cut off, add --reboot {}", changes.host.name);
-            let is_running_it = power == Some(true) && media.inserted(image).next().is_some();
-            return Ok((!is_running_it).then(|| refusal(changes.host, "power", "it is switched on", &fix)));
+    let media = Media::find(server)?;
+
+    if args.action == Action::Boot
+        && let Some(image) = &args.image
+    {
+        let is_off = power == Some(false);
+        if is_off || args.reboot.is_some() {
+            boot(server, &media, image, is_off, changes)?;
+            return Ok(None);
         }
-        changes.make("power", name(false), || server.switch(false))?;
+
+        if power == Some(true) && media.inserted(Some(image)).next().is_some() {
+            return Ok(None);
+        }
+        let fix = format!("if its work may be cut off, add --reboot {}", changes.host.name);
+        return Ok(Some(refusal(changes.host, "power", "it is switched on", &fix)));
     }
-    for slot in media.inserted(image.filter(|_| args.action == Action::Eject)) {
-        changes.make("media", &format!("-{}", slot["Image"].as_str().unwrap_or_default()), || {
-            media.eject(slot)
-        })?;
-    }
-    if let Some(image) = image.filter(|_| args.action == Action::Boot) {
-        changes.make("media", &format!("+{image}"), || media.insert(image))?;
-        changes.make("boot", "+cd, once", || boot::once_from_cd(server))?;
-        changes.make("power", name(true), || server.switch(true))?;
+
+    for drive in media.inserted(args.image.as_deref()) {
+        changes.make("media", &ejection_diff(drive), || media::eject(server, drive))?;
     }
     Ok(None)
+}
+
+fn ejection_diff(drive: &Drive) -> String {
+    format!("-{}", drive.image.as_deref().unwrap_or_default())
+}
+
+/// Prints the changes only after all were made, since a failure takes them back.
+fn boot(server: &Server, media: &Media, image: &str, is_off: bool, changes: &mut Changes) -> cli::Result<()> {
+    let boot = Boot::prepare(server, media, image)?;
+    if !changes.is_plan {
+        boot.run(server)?;
+    }
+
+    for drive in media.inserted(None) {
+        changes.print("media", &ejection_diff(drive))?;
+    }
+    changes.print("media", &format!("+{image}"))?;
+    changes.print("boot", "+cd, once")?;
+    if !is_off {
+        changes.print("power", "+off")?;
+    }
+    changes.print("power", "+on")
 }

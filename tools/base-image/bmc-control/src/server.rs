@@ -1,139 +1,211 @@
-//! One system of a Redfish service: its requests, with the retries that vendors need, and its power.
+//! One system of a Redfish service, and its requests, with the retries that vendors need.
 
-use cli::{Context, Error, Result};
-use redfish::{Bmc, Reply, Source};
-use serde_json::{Value, json};
+use std::time::Duration;
+
+use cli::{Context, Error, Result, RunContext};
+use fault::FaultKind;
+use redfish::{Bmc, ConnectOptions, Reply, Source};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::connect::Scope;
+use crate::refusal::{Outcome, Refusal};
+use crate::resources::{Collection, Link, Manager, ServiceRoot, System, Task};
 
-/// The messages with which iLO and iDRAC mean "not yet".
-const TRY_AGAIN: [&str; 4] = [
-    "InvalidOperationForSystemState",
-    "UnableToModifyDuringSystemPOST",
-    "SYS518",
-    "ServiceTemporarilyUnavailable",
-];
+const ROOT_PATH: &str = "/redfish/v1/";
+/// The attempts after an error that may pass, and the pause between them.
+const MAX_ATTEMPTS: u32 = 4;
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// An iDRAC names a task before it has created it.
+const MAX_POLLS_WITHOUT_TASK: u32 = 30;
 
 pub(crate) struct Server<'a> {
     bmc: Bmc<'a>,
+    address: &'a str,
+    options: &'a ConnectOptions,
     pub(crate) scope: Scope<'a>,
     /// The chosen one is the first.
-    pub(crate) systems: Vec<Value>,
+    pub(crate) systems: Vec<System>,
 }
 
-/// Returns the path of a resource, or of a link to it.
-pub(crate) fn path(resource: &Value) -> &str {
-    resource["@odata.id"].as_str().unwrap_or_default()
+#[derive(Deserialize)]
+struct Version {
+    #[serde(rename = "@odata.etag")]
+    etag: String,
 }
 
-pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+fn with_own_hint(error: redfish::Error) -> redfish::Error {
+    match error.code {
+        "auth" => error.hint("correct logins.bmc, or the host's bmc.user and bmc.password"),
+        "certificate" => error.hint("give the host bmc.fingerprint or bmc.ca_file"),
+        _ => error,
+    }
 }
 
-pub(crate) fn is_success(reply: &Reply) -> bool {
-    (200..300).contains(&reply.status)
+/// Returns the result of a task; `None` while it runs. The monitor of a task may also return the action's own response.
+fn task_outcome(task: &Task) -> Option<Outcome> {
+    match task.state.as_deref() {
+        Some("Completed") if task.status.as_deref() == Some("Critical") => {
+            Some(Err(Refusal::from_task(task)))
+        }
+        None | Some("Completed") => Some(Ok(())),
+        Some("Exception" | "Killed" | "Cancelled") => Some(Err(Refusal::from_task(task))),
+        Some(_) => None,
+    }
 }
 
 impl<'a> Server<'a> {
-    pub(crate) fn new(bmc: Bmc<'a>, scope: Scope<'a>) -> Result<Self> {
-        let mut server = Self { bmc, scope, systems: Vec::new() };
-        server.systems = server.members(&server.bmc.get("/redfish/v1/").context(scope.name)?["Systems"])?;
+    pub(crate) fn open(address: &'a str, options: &'a ConnectOptions, scope: Scope<'a>) -> Result<Self> {
+        let bmc = Bmc::open(address, options, None).map_err(with_own_hint).context(scope.name)?;
+        let mut server = Self { bmc, address, options, scope, systems: Vec::new() };
+
+        let root: ServiceRoot = server.get(ROOT_PATH)?;
+        server.systems = server.members(root.systems.as_ref())?;
         if server.systems.is_empty() {
-            Err(Error::invalid(scope.name, "it has no system"))
-        } else {
-            Ok(server)
+            return Err(Error::invalid(scope.name, "it has no system"));
         }
+        Ok(server)
     }
 
-    pub(crate) fn system(&self) -> &Value {
+    /// Runs `work` in a session of its own, which an earlier signal or the end of `--timeout` does not stop.
+    pub(crate) fn with_extra_time(
+        &self,
+        time: Duration,
+        work: impl FnOnce(&Server) -> Result<()>,
+    ) -> Result<()> {
+        let run = RunContext::with_timeout(time)?;
+        let options =
+            ConnectOptions { deadline: run.deadline, stop: run.stop.clone(), ..self.options.clone() };
+        let scope = Scope { name: self.scope.name, run: &run };
+        let bmc = Bmc::open(self.address, &options, None).context(scope.name)?;
+
+        let mut server = Server { bmc, address: self.address, options: &options, scope, systems: Vec::new() };
+        let system = server.get(&self.system().path)?;
+        server.systems.push(system);
+        work(&server)
+    }
+
+    /// Returns the system as it was at the login.
+    pub(crate) fn system(&self) -> &System {
         &self.systems[0]
     }
 
-    /// Fetches a resource by a link, or again.
-    pub(crate) fn get(&self, link: &Value) -> Result<Value> {
-        self.bmc.get(path(link)).context(self.scope.name)
+    /// Fetches a resource; `None` if the BMC has none at this path.
+    pub(crate) fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
+        let mut attempt = 1;
+        let mut resource = loop {
+            match self.bmc.get(path) {
+                Ok(resource) => break resource,
+                Err(error) if error.is_not_found() => return Ok(None),
+                Err(error)
+                    if error.code == "status"
+                        && error.kind == FaultKind::Unavailable
+                        && attempt < MAX_ATTEMPTS =>
+                {
+                    self.scope.pause_for(RETRY_PAUSE, "it still fails")?;
+                    attempt += 1;
+                }
+                Err(error) => return Err(error).context(self.scope.name),
+            }
+        };
+
+        if let Some(properties) = resource.as_object_mut() {
+            properties.entry("@odata.id").or_insert_with(|| path.into());
+        }
+        serde_json::from_value(resource).invalid(format!("{}: reading {path}", self.scope.name))
+    }
+
+    pub(crate) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.find(path)?.ok_or_else(|| Error::invalid(self.scope.name, format!("it has no resource {path}")))
     }
 
     /// Fetches the members of a collection; none if there is no link to it.
-    pub(crate) fn members(&self, link: &Value) -> Result<Vec<Value>> {
-        if path(link).is_empty() {
-            Ok(Vec::new())
-        } else {
-            items(&self.get(link)?["Members"]).map(|member| self.get(member)).collect()
-        }
+    pub(crate) fn members<T: DeserializeOwned>(&self, link: Option<&Link>) -> Result<Vec<T>> {
+        let Some(link) = link.filter(|link| !link.path.is_empty()) else { return Ok(Vec::new()) };
+        let collection: Collection = self.get(&link.path)?;
+        collection.members.iter().map(|member| self.get(&member.path)).collect()
     }
 
-    pub(crate) fn managers(&self) -> Result<Vec<Value>> {
-        items(&self.system()["Links"]["ManagedBy"]).map(|manager| self.get(manager)).collect()
-    }
-
-    /// Repeats a request while the BMC asks for that.
-    fn send(&self, method: &str, target: &str, body: &Value, etag: Option<&str>) -> Result<Reply> {
-        loop {
-            let reply = self.bmc.exchange(method, target, Some(body), etag).context(self.scope.name)?;
-            if is_success(&reply)
-                || ![429, 503].contains(&reply.status)
-                    && !TRY_AGAIN.iter().any(|word| reply.body.contains(word))
-            {
-                return Ok(reply);
+    /// Fetches the system's managers. A service with one system need not link them.
+    pub(crate) fn managers(&self) -> Result<Vec<Manager>> {
+        let links = &self.system().links;
+        match links.managed_by.as_ref().or(links.managers.as_ref()) {
+            Some(links) => links.iter().map(|link| self.get(&link.path)).collect(),
+            None if self.systems.len() == 1 => {
+                self.members(self.get::<ServiceRoot>(ROOT_PATH)?.managers.as_ref())
             }
-            self.scope.pause("it is still busy")?;
+            None => Ok(Vec::new()),
         }
     }
 
-    pub(crate) fn post(&self, target: &str, body: &Value) -> Result<Reply> {
-        self.send("POST", target, body, None)
+    fn exchange(&self, method: &str, path: &str, body: Option<&Value>, etag: Option<&str>) -> Result<Reply> {
+        self.bmc.exchange(method, path, body, etag).context(self.scope.name)
+    }
+
+    /// Waits for the task of an accepted request. If the BMC shows none, the caller's reading back decides.
+    fn await_task(&self, accepted: Reply) -> Result<Outcome> {
+        let task: Task = serde_json::from_str(&accepted.body).unwrap_or_default();
+        let Some(path) = accepted.location.or(task.path) else { return Ok(Ok(())) };
+
+        let mut polls_without_task = 0;
+        loop {
+            let reply = self.exchange("GET", &path, None, None)?;
+            match reply.status {
+                404 if polls_without_task == MAX_POLLS_WITHOUT_TASK => return Ok(Ok(())),
+                404 => polls_without_task += 1,
+                202 | 429 | 503 => {}
+                200..300 => {
+                    let task = serde_json::from_str(&reply.body).unwrap_or_default();
+                    if let Some(outcome) = task_outcome(&task) {
+                        return Ok(outcome);
+                    }
+                }
+                _ => return Ok(Err(Refusal::from_reply(reply))),
+            }
+            self.scope.pause("its task has not ended")?;
+        }
+    }
+
+    /// Repeats a request while the BMC asks for that, and a few times after an error that may pass.
+    fn send(&self, method: &str, path: &str, body: Option<&Value>, etag: Option<&str>) -> Result<Outcome> {
+        let mut attempt = 1;
+        loop {
+            let reply = self.exchange(method, path, body, etag)?;
+            let refusal = match reply.status {
+                202 => return self.await_task(reply),
+                200..300 => return Ok(Ok(())),
+                _ => Refusal::from_reply(reply),
+            };
+
+            if refusal.is_busy() {
+                self.scope.pause("it is still busy")?;
+            } else if (refusal.is_server_error() || refusal.is_state_conflict()) && attempt < MAX_ATTEMPTS {
+                self.scope.pause_for(RETRY_PAUSE, "it still fails")?;
+                attempt += 1;
+            } else {
+                return Ok(Err(refusal));
+            }
+        }
+    }
+
+    pub(crate) fn post(&self, path: &str, body: Option<&Value>) -> Result<Outcome> {
+        self.send("POST", path, body, None)
     }
 
     /// Some BMCs need the resource's version, some refuse its weak form, and some any.
-    pub(crate) fn patch(&self, target: &str, body: &Value) -> Result<Reply> {
-        let current = self.bmc.exchange("GET", target, None, None).context(self.scope.name)?;
-        let etag = current.etag.or_else(|| {
-            serde_json::from_str::<Value>(&current.body).ok()?["@odata.etag"].as_str().map(str::to_owned)
-        });
-        for etag in etag.iter().flat_map(|etag| [etag, etag.trim_start_matches("W/")]) {
-            let reply = self.send("PATCH", target, body, Some(etag))?;
-            if reply.status != 412 {
-                return Ok(reply);
+    pub(crate) fn patch(&self, path: &str, body: &Value) -> Result<Outcome> {
+        let current = self.exchange("GET", path, None, None)?;
+        let in_body = serde_json::from_str::<Version>(&current.body).ok().map(|version| version.etag);
+
+        if let Some(etag) = current.etag.or(in_body).filter(|etag| !etag.is_empty()) {
+            for etag in [&etag, etag.trim_start_matches("W/")] {
+                match self.send("PATCH", path, Some(body), Some(etag))? {
+                    Err(refusal) if refusal.status == Some(412) => {}
+                    outcome => return Ok(outcome),
+                }
             }
         }
-        self.send("PATCH", target, body, None)
-    }
-
-    /// Fails with the BMC's own message.
-    pub(crate) fn check(&self, what: &str, reply: &Reply) -> Result<()> {
-        if is_success(reply) {
-            return Ok(());
-        }
-        let error = &serde_json::from_str::<Value>(&reply.body).unwrap_or_default()["error"];
-        let detail = &error["@Message.ExtendedInfo"][0];
-        let message = [&detail["Message"], &detail["MessageId"], &error["message"]]
-            .into_iter()
-            .find_map(Value::as_str)
-            .unwrap_or("no message");
-        let fail = if reply.status >= 500 { Error::unavailable } else { Error::invalid };
-        Err(fail(self.scope.name, format!("it refuses {what} with status {}: {message:.300}", reply.status)))
-    }
-
-    /// Returns whether it is on; `None` in between.
-    pub(crate) fn power(&self) -> Result<Option<bool>> {
-        let state = &self.get(self.system())?["PowerState"];
-        Ok([("On", true), ("Off", false)].into_iter().find(|(name, _)| state == name).map(|(_, is_on)| is_on))
-    }
-
-    pub(crate) fn switch(&self, is_on: bool) -> Result<()> {
-        let target = self.system()["Actions"]["#ComputerSystem.Reset"]["target"]
-            .as_str()
-            .ok_or_else(|| Error::invalid(self.scope.name, "it cannot switch the power"))?;
-        // iDRAC 10 reports a conflict just after a power-off.
-        self.scope.wait_until("it still refuses to switch", || {
-            let reply = self.post(target, &json!({"ResetType": if is_on { "On" } else { "ForceOff" }}))?;
-            if reply.status == 409 {
-                Ok(self.power()? == Some(is_on))
-            } else {
-                self.check("to switch", &reply).map(|()| true)
-            }
-        })?;
-        self.scope.wait_until("its power has not changed", || Ok(self.power()? == Some(is_on)))
+        self.send("PATCH", path, Some(body), None)
     }
 }
