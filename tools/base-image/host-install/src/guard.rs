@@ -72,6 +72,13 @@ fn choose_disk<'a>(request: &Request, survey: &'a Survey, name: &String) -> Resu
                 "choose a local disk",
             )
         }
+        () if disk.transport.as_deref() == Some("usb") && survey.is_usb_forbidden => refuse(
+            "disk",
+            format!(
+                "{name} is a USB disk, from which this system would not boot after an update of its kernel"
+            ),
+            "choose another disk; or add module-usb-storage to hardening.skip, run host-image, and boot the new image",
+        ),
         () if disk.size < MIN_DISK_BYTES => {
             refuse("disk", format!("{name} has less than 4 GiB"), "choose another disk")
         }
@@ -175,7 +182,7 @@ mod tests {
     /// Returns the disks to write, or else the checks that refuse. `edit` changes a machine with the blank disks A and B.
     fn verdict(disks: &[&str], erase: &[&str], edit: impl Fn(&mut Value)) -> String {
         let disk = |name: &str| json!({"path": name.to_lowercase(), "type": "disk", "size": 8_u64 << 30, "serial": name, "wwn": format!("0x500{name}")});
-        let mut facts = json!({"uuid": UUID, "boot_id": "1", "description": "", "is_uefi": true, "settings_sha256": "s", "lsblk": {"blockdevices": [disk("A"), disk("B")]},
+        let mut facts = json!({"uuid": UUID, "boot_id": "1", "description": "", "is_uefi": true, "is_usb_forbidden": true, "settings_sha256": "s", "lsblk": {"blockdevices": [disk("A"), disk("B")]},
             "probes": {"a": {"identity": "a", "is_blank": true}, "b": {"identity": "b", "is_blank": true}},
             "links": [{"ifname": "e", "address": "02:00", "permaddr": "52:54", "parentbus": "pci", "flags": ["UP", "LOWER_UP"]}]});
         edit(&mut facts);
@@ -227,6 +234,17 @@ mod tests {
         for (key, value) in [("tran", json!("fc")), ("size", json!(1 << 30)), ("type", json!("rom"))] {
             assert_eq!(verdict(&["A"], &["A"], first_disk(key, value)), "disk", "{key}");
         }
+    }
+
+    #[test]
+    fn a_usb_disk_needs_a_system_that_allows_its_driver() {
+        let on_usb = |disk: &str, is_forbidden: bool| {
+            verdict(&[disk], &[], |facts| {
+                first_disk("tran", json!("usb"))(facts);
+                facts["is_usb_forbidden"] = json!(is_forbidden);
+            })
+        };
+        assert_eq!([on_usb("A", true), on_usb("A", false), on_usb("B", true)], ["disk", "a", "b"]);
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub(crate) struct Survey {
     pub(crate) boot_id: String,
     description: String,
     pub(crate) is_uefi: bool,
+    /// Whether the system forbids the driver of USB disks.
+    pub(crate) is_usb_forbidden: bool,
     pub(crate) settings_sha256: String,
     lsblk: Devices,
     /// By the disk's path.

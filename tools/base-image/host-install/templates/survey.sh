@@ -22,4 +22,7 @@ for disk in $(lsblk -dnro PATH,TYPE | sed -n 's/ disk$//p'); do
     "$(is_blank "$disk" && echo true || echo false)"
   separator=,
 done
-printf '}, "lsblk": %s, "links": %s}' "$(lsblk -Jb --tree=PATH -o PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,PTUUID,PTTYPE,FSTYPE)" "$(ip -d -j link)"
+# The hardening's rule, which each new initramfs gets too.
+is_usb_forbidden=$(modprobe --showconfig | grep -qE '^(install|blacklist) usb[-_]storage( |$)' && echo true || echo false)
+printf '}, "is_usb_forbidden": %s' "$is_usb_forbidden"
+printf ', "lsblk": %s, "links": %s}' "$(lsblk -Jb --tree=PATH -o PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,PTUUID,PTTYPE,FSTYPE)" "$(ip -d -j link)"
