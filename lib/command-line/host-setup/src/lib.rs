@@ -1,10 +1,12 @@
 //! What host-image, host-install and host-up share.
 //!
 //! A [`Site`] is a platform document with the directory of its images and installations. [`settings`] renders a host's own
-//! files, [`Login`] reaches its live or its installed system, and [`membership`] refuses a host that the cluster still needs.
+//! files, and [`network`] refuses settings with which they would not work. [`Login`] reaches a host's live or installed system,
+//! and [`membership`] refuses a host that the cluster still needs.
 
 mod login;
 pub mod membership;
+pub mod network;
 pub mod settings;
 mod site;
 

@@ -7,7 +7,10 @@ use cli::Result;
 use platform::Host;
 use platform::install::{HostImage, Install};
 
-use crate::Site;
+use crate::{Site, network};
+
+/// For the links below the host's own. Otherwise each boot waits for one that is down, or that has no address.
+const NOT_AWAITED: &str = "RequiredForOnline=no\n";
 
 /// The content of files, by their paths below the root.
 pub type Files = BTreeMap<String, String>;
@@ -37,9 +40,11 @@ pub fn render(site: &Site, host: &Host, install: &Install) -> Result<Files> {
     Ok(files)
 }
 
-/// Returns the SHA-256 of the files.
+/// Returns the SHA-256 of the files. Installed hosts store it, so it leaves out the line that follows from no setting.
 pub fn digest(files: &Files) -> String {
-    files::sha256_hex(serde_json::json!(files).to_string().as_bytes())
+    let settings: Files =
+        files.iter().map(|(path, text)| (path.clone(), text.replace(NOT_AWAITED, ""))).collect();
+    files::sha256_hex(serde_json::json!(settings).to_string().as_bytes())
 }
 
 /// Returns the files of systemd-networkd for the links, the bond and the VLAN. The uppermost is the host's `interface`.
@@ -49,8 +54,8 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
     let mut add = |name: &str, content: String| {
         files.insert(format!("etc/systemd/network/10-bareplane-{name}"), content)
     };
-    let section = |selector: &str, network: &str| {
-        format!("[Match]\n{selector}\n\n[Link]\nMTUBytes={mtu}\n\n[Network]\n{network}")
+    let section = |selector: &str, link: &str, network: &str| {
+        format!("[Match]\n{selector}\n\n[Link]\nMTUBytes={mtu}\n{link}\n[Network]\n{network}")
     };
     let (mut selector, name_of) =
         (format!("PermanentMACAddress={}", install.macs.join(" ")), |default: String| {
@@ -60,7 +65,7 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
         let name = if install.vlan.is_some() { "bond0".to_owned() } else { name_of("bond0".to_owned()) };
         let balancing =
             if mode == "802.3ad" { "LACPTransmitRate=fast\nTransmitHashPolicy=layer3+4\n" } else { "" };
-        add("links.network", section(&selector, &format!("Bond={name}\n")));
+        add("links.network", section(&selector, NOT_AWAITED, &format!("Bond={name}\n")));
         add(
             "bond.netdev",
             format!(
@@ -72,7 +77,7 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
     }
     if let Some(id) = install.vlan {
         let name = name_of(format!("vlan{id}"));
-        add("trunk.network", section(&selector, &format!("VLAN={name}\n{NO_ADDRESS}")));
+        add("trunk.network", section(&selector, NOT_AWAITED, &format!("VLAN={name}\n{NO_ADDRESS}")));
         add("vlan.netdev", format!("[NetDev]\nName={name}\nKind=vlan\n\n[VLAN]\nId={id}\n"));
         selector = format!("Name={name}");
     }
@@ -82,17 +87,14 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
     // networkd would remove the virtual address when it restarts.
     let mut addresses = "IPv6AcceptRA=no\nKeepConfiguration=static\n".to_owned();
     for address in host.addresses() {
-        for network in platform.network.node_cidrs.iter().filter(|network| network.contains(address)).take(1)
-        {
+        if let Some(network) = platform.network.node_cidrs.iter().find(|network| network.contains(address)) {
             _ = writeln!(addresses, "Address={address}/{}", network.prefix());
-            image
-                .gateways
-                .iter()
-                .filter(|gateway| network.contains(**gateway))
-                .for_each(|gateway| _ = writeln!(addresses, "Gateway={gateway}"));
+        }
+        for gateway in network::gateways(platform, image, address) {
+            _ = writeln!(addresses, "Gateway={gateway}");
         }
     }
-    add("host.network", section(&selector, &addresses));
+    add("host.network", section(&selector, "", &addresses));
     files
 }
 
@@ -127,6 +129,19 @@ mod tests {
                     && file("host.network").ends_with("Address=10.77.0.31/24\nGateway=10.77.0.1\n")
             );
             assert_eq!(files.values().filter(|content| content.contains("\nAddress=")).count(), 1);
+
+            for (path, content) in files.iter().filter(|(_, content)| content.contains("[Network]")) {
+                assert_eq!(content.contains(NOT_AWAITED), !content.contains("\nAddress="), "{path}");
+            }
         }
+    }
+
+    #[test]
+    fn a_bond_that_was_installed_by_an_earlier_release_has_the_same_digest() {
+        let with_link = |section: &str| Files::from([("links.network".to_owned(), section.to_owned())]);
+        let stored = files::sha256_hex(br#"{"links.network":"[Link]\nMTUBytes=1500\n"}"#);
+
+        assert_eq!(digest(&with_link("[Link]\nMTUBytes=1500\nRequiredForOnline=no\n")), stored);
+        assert_ne!(digest(&with_link("[Link]\nMTUBytes=9000\nRequiredForOnline=no\n")), stored);
     }
 }

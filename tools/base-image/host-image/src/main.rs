@@ -26,6 +26,12 @@
 //! The system is built again if its settings have changed, and otherwise only with `--rebuild`. That needs root, and the
 //! Debian packages mmdebstrap, squashfs-tools, dosfstools and mtools. An ISO file needs squashfs-tools, cpio and xorriso.
 //!
+//! # The network
+//!
+//! Each address of a host needs a router in `host_image.gateways`: one in its network, or for IPv6 a link-local one such as
+//! `fe80::1`. The hosts need a name server, unless the mirrors and the time servers are all given by address. A router that no
+//! host can use, a fourth name server and a link-local one are refused, since they would have no effect.
+//!
 //! # The host's key
 //!
 //! Each ISO file has a key for sshd that only its live system uses, and that this machine then knows. Any user who can read the
@@ -102,6 +108,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let reason = format!("{} has another user or port than defaults.ssh, which the image has", host.name);
         return Err(Error::invalid("reading the platform document", reason));
     }
+    host_setup::network::check(site, hosts.iter().map(|(host, _)| *host))?;
     require("ssh-keygen=openssh-client mksquashfs=squashfs-tools cpio xorriso")?;
     std::fs::create_dir_all(&site.directory).context(format!("creating {}", site.directory.display()))?;
     let _lock = files::Lock::acquire(&site.directory.join("lock")).context("waiting for another build")?;

@@ -119,6 +119,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })?;
     let to_boot: Vec<_> =
         pending.iter().filter(|(_, state)| *state == State::Unbooted).map(|(host, _)| &*host.name).collect();
+    if is_plan && !to_boot.is_empty() {
+        // An apply gets this from host-image.
+        host_setup::network::check(site, to_boot.iter().filter_map(|name| site.platform.host(name)))?;
+    }
     if !is_plan && !to_boot.is_empty() {
         cli::info(format!("preparing the images of {}", to_boot.join(", ")));
         let mut report = Report::default();
