@@ -35,6 +35,17 @@ version: 1
 users:
   bmc: {auth: sha256, password: env:AUTH, privacy: aes128, privacy_password: env:PRIVACY}
 END
+expect 2 trap-recv --listen 127.0.0.1:0 --users users.yaml
+assert_stderr 'communities: missing'
+echo 'communities: []' >>users.yaml
+start_receiver --users users.yaml
+refuses_public || fail "a community was accepted, although the file has none"
+send_v3 snmpinform $LINK_DOWN || fail "an inform of v3 is not acknowledged"
+stop_receiver
+proved "a file with users accepts only the communities that it lists"
+
+export PUBLIC=public
+sed -i 's/^communities: .*/communities: [env:PUBLIC]/' users.yaml
 start_receiver --users users.yaml --reject odd --zabbix-file traps --metrics counts
 snmptrap -v1 -c public "$address" 1.3.6.1.4.1.3183.1.1 10.9.8.7 6 65801 7 1.3.6.1.4.1.3183.1.1.1 x 00ff
 snmptrap -v2c -c public "$address" 7 $LINK_DOWN 1.3.6.1.2.1.2.2.1.2.3 s 'eth0
@@ -69,7 +80,7 @@ snmpinform -v2c -c public "$address" 7 $LINK_DOWN
 [ "$(grep -c ZBXTRAP traps)" = 1 ] || fail "the next entry is not in the new file"
 proved "Zabbix's file grows by whole entries, also after a rotation"
 
-echo 'communities: [env:AUTH]' >>users.yaml
+sed -i 's/env:PUBLIC/env:AUTH/' users.yaml
 kill -HUP "$receiver"
 within 20 refuses_public
 echo 'nonsense: 1' >>users.yaml

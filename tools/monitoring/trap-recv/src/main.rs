@@ -6,7 +6,7 @@
 //! Errors in the file of users are reported at the start:
 //!
 //! ```console
-//! $ printf 'version: 1\nusers: {ups: {auth: sha257}}\n' > users.yaml
+//! $ printf 'version: 1\nusers: {ups: {auth: sha257}}\ncommunities: []\n' > users.yaml
 //! $ trap-recv --listen 127.0.0.1:0 --users users.yaml
 //! trap-recv: reading users.yaml: line 2 column 14: users.ups.password: missing
 //! trap-recv: reading users.yaml: line 2 column 21: users.ups.auth: it must be one of: md5, sha1, sha, sha224, sha256, sha384, sha512
@@ -24,7 +24,7 @@
 //!
 //! ```yaml
 //! version: 1
-//! communities: [file:/etc/bareplane/community]   # those of v1 and v2c; all, if this is left out
+//! communities: [file:/etc/bareplane/community]   # those of v1 and v2c; [] for none
 //! users:
 //!   bmc:
 //!     auth: sha256                               # as with snmp-metrics
@@ -34,8 +34,8 @@
 //!   lab: {}                                      # neither signed nor encrypted
 //! ```
 //!
-//! Unknown users are refused, and so are messages with less protection than the passwords of a user
-//! allow. SIGHUP reads the file again; if it has errors, the old users stay.
+//! Other communities and users are refused, and so are messages with less protection than the passwords
+//! of a user allow. SIGHUP reads the file again; if it has errors, the old users stay.
 //!
 //! Messages are refused if the clock of their sender went back: they could be a replay. If a device
 //! lost its clock, for example in a factory reset, a message says so; SIGHUP makes trap-recv forget all

@@ -10,14 +10,14 @@ use yaml::{Field, Problem, Problems};
 /// The communities and v3 users whose messages are accepted.
 #[derive(Clone, Default)]
 pub(crate) struct Users {
-    /// Accepted communities of v1 and v2c; `None` accepts all.
+    /// Accepted communities of v1 and v2c; `None`, without a file, accepts all.
     communities: Option<Vec<String>>,
     logins: BTreeMap<Vec<u8>, UsmUser>,
 }
 
 /// The parsed users file, with references to secrets instead of their values.
 struct UsersFile {
-    communities: Option<Vec<SecretRef>>,
+    communities: Vec<SecretRef>,
     users: Vec<User>,
 }
 
@@ -43,11 +43,8 @@ impl Users {
             Ok((user.name.clone().into_bytes(), UsmUser::new(&user.name, auth, privacy)))
         });
         let logins = logins.collect::<Result<_>>()?;
-        let communities = users_file
-            .communities
-            .map(|sources| sources.iter().map(read_secret).collect::<Result<_>>())
-            .transpose()?;
-        Ok(Self { communities, logins })
+        let communities = users_file.communities.iter().map(read_secret).collect::<Result<_>>()?;
+        Ok(Self { communities: Some(communities), logins })
     }
 
     pub(crate) fn accepts_community(&self, community: &[u8]) -> bool {
@@ -61,8 +58,11 @@ impl Users {
     }
 }
 
-const PROTECTIONS: [yaml::Protection; 3] = [
-    yaml::Protection::new("communities", "[env:COMMUNITY]", "every community is accepted"),
+/// The key is required, since the traps of v1 and v2c would otherwise be dropped unnoticed.
+const COMMUNITIES_HINT: &str =
+    "write communities: [env:COMMUNITY], or communities: [] to accept only SNMP v3";
+
+const PROTECTIONS: [yaml::Protection; 2] = [
     yaml::Protection::new("users.*.password", "env:PASSWORD", "this user's traps need no password"),
     yaml::Protection::new("users.*.privacy_password", "env:PRIVACY", "this user's traps need no encryption"),
 ];
@@ -74,7 +74,9 @@ fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
     let users_file = Field::root(&tree, &problems).mapping().map(|mut keys| {
         keys.required("version", |field| field.integer(1..=1_u32));
         let users_file = UsersFile {
-            communities: keys.optional("communities", |field| field.list(Field::parse_secret)),
+            communities: keys
+                .required("communities", |field| field.list(Field::parse_secret))
+                .unwrap_or_default(),
             users: keys.optional_or("users", Vec::new(), |field| {
                 Some(
                     field
@@ -88,7 +90,11 @@ fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
         keys.finish();
         users_file
     });
-    let errors = problems.into_sorted();
+
+    let mut errors = problems.into_sorted();
+    for error in errors.iter_mut().filter(|error| error.path == "communities") {
+        error.hint.get_or_insert_with(|| COMMUNITIES_HINT.to_owned());
+    }
     users_file.filter(|_| errors.is_empty()).ok_or(errors)
 }
 
@@ -121,9 +127,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_file_must_list_its_communities() {
+        for text in ["version: 1\nusers: {u: {}}", "version: 1\ncommunities:\nusers: {u: {}}"] {
+            let problems = parse(text).err().unwrap();
+            assert!(
+                problems[0].hint.as_ref().is_some_and(|hint| hint.contains("communities: []")),
+                "{problems:?}"
+            );
+        }
+    }
+
+    #[test]
     fn privacy_requires_an_authentication_password() {
         let parse_users = |text: &str| {
-            parse(&format!("version: 1\nusers: {{u: {text}}}")).map(|users_file| users_file.users)
+            parse(&format!("version: 1\ncommunities: []\nusers: {{u: {text}}}"))
+                .map(|users_file| users_file.users)
         };
         let users = parse_users("{privacy_password: env:P, password: env:A}").unwrap();
         assert!(users[0].password.is_some() && users[0].privacy.is_some());
