@@ -52,7 +52,7 @@ pub struct Route {
 
 classes!(Route { AtOnce: name, namespaces, areas, level, to, webhook, webhook_format, routing_key; });
 
-/// A message that Zabbix sends every minute while it gets the cluster's values.
+/// The settings of the message that Zabbix sends every minute while it gets the cluster's values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -79,6 +79,21 @@ pub enum WebhookFormat {
     Alertmanager,
 }
 
+/// The labels by which Alertmanager can route a problem. An empty one counts as absent there.
+#[derive(Clone, Copy, Debug)]
+pub struct Labels<'a> {
+    /// The cluster's name.
+    pub cluster: &'a str,
+    /// The area of `bareplane status`.
+    pub area: &'a str,
+    /// The check that has found it.
+    pub check: &'a str,
+    /// The namespace of its workloads.
+    pub namespace: &'a str,
+    /// Its host, URL or object.
+    pub object: &'a str,
+}
+
 /// The texts of one message.
 #[derive(Clone, Copy, Debug)]
 pub struct WebhookFields<'a> {
@@ -94,6 +109,10 @@ pub struct WebhookFields<'a> {
     pub host: &'a str,
     /// `critical` or `warning`.
     pub level: &'a str,
+    /// The labels of an alert.
+    pub labels: Labels<'a>,
+    /// The start of the problem, in RFC 3339.
+    pub starts_at: &'a str,
     /// Now for the end of a problem, and far ahead for its start, in RFC 3339. Otherwise Alertmanager ends it by itself.
     pub ends_at: &'a str,
     /// The key of a service in `PagerDuty`.
@@ -103,7 +122,18 @@ pub struct WebhookFields<'a> {
 impl WebhookFormat {
     /// Returns the body for a problem, or for its end.
     pub fn body(self, fields: WebhookFields, is_resolved: bool) -> Value {
-        let WebhookFields { subject, body, escaped_text, id, host, level, ends_at, routing_key } = fields;
+        let WebhookFields {
+            subject,
+            body,
+            escaped_text,
+            id,
+            host,
+            level,
+            labels,
+            starts_at,
+            ends_at,
+            routing_key,
+        } = fields;
         // Unlike a text block, a text run has no Markdown.
         let paragraph = |text: &str, weight: &str| json!({"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text, "weight": weight}]});
         match self {
@@ -119,8 +149,12 @@ impl WebhookFormat {
                 "payload": {"summary": subject, "source": host, "severity": level, "custom_details": {"text": body}},
             }),
             Self::Alertmanager => json!([{
-                "labels": {"alertname": "Bareplane", "id": id, "instance": host, "severity": level},
+                "labels": {
+                    "alertname": "Bareplane", "id": id, "instance": host, "severity": level, "cluster": labels.cluster,
+                    "area": labels.area, "check": labels.check, "namespace": labels.namespace, "object": labels.object,
+                },
                 "annotations": {"summary": subject, "description": body},
+                "startsAt": starts_at,
                 "endsAt": ends_at,
             }]),
         }

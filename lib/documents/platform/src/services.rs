@@ -110,7 +110,7 @@ pub struct Notify {
     /// The interval at which a failure is sent again until it is acknowledged; absent to send it once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeat: Option<String>,
-    /// A message that keeps passing through Zabbix, so that its absence can be reported; absent for none.
+    /// The message that keeps passing through Zabbix, so that its absence can be reported; absent for its defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heartbeat: Option<Heartbeat>,
 }

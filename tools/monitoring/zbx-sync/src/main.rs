@@ -75,11 +75,17 @@
 //! types, all named `Bareplane CLUSTER (zbx-sync)`. It needs a super administrator. The action sends the start and the
 //! end of each problem of the group `Bareplane/CLUSTER` from the severity warning, except the Linux template's notices
 //! that a host has restarted, is away or has new packages. Each route, and the heartbeat, has such objects of its own,
-//! whose names start alike; with routes or `repeat`, each level has its own action. Those that the document no longer needs
-//! are deleted. It changes no others, and has no undo. Disable none of them: for a pause, use `silence`.
+//! whose names start alike; with routes or `repeat`, each level has its own action, and another one resends to Alertmanager.
+//! Those that the document no longer needs are deleted. It changes no others, and has no undo. Disable none of them: for a
+//! pause, use `silence`.
 //!
-//! `check`, `plan` and `apply` warn if no enabled action for the group runs a command, or reaches a user with enabled
-//! media. An action's other conditions and the users' permissions are not judged. `notify test` raises a problem on
+//! Zabbix sends a problem only when it opens. So `apply` closes each unacknowledged one that a recipient has not got, and its
+//! trigger opens it again with the next value. Those who had got it see it end, with a note, and begin again. `apply` first
+//! waits until the server has loaded the actions: 20 seconds, or 70 with Zabbix 6.0. A problem whose trigger would not
+//! open it again, or forbids closing it, is a warning instead.
+//!
+//! Without `notify`, `check`, `plan` and `apply` fail unless an enabled action for the group runs a command, or reaches a user with
+//! enabled media. An action's other conditions and the users' permissions are not judged. `notify test` raises a problem on
 //! the host `cluster NAME` through the server's port for values, waits for its messages, and ends it.
 //!
 //! # Silences

@@ -1,4 +1,4 @@
-//! Finds out whether one of the site's own actions tells a person of the cluster's problems.
+//! Finds out whether any action tells a person of the cluster's problems.
 
 use cli::Result;
 use records::{Finding, Rule, Severity, Status};
@@ -12,18 +12,18 @@ const RULE: Rule = Rule::new(
     Severity::High,
     "no action of Zabbix tells anybody of this cluster's problems",
 )
-.fix("add monitoring.notify to the document");
+.fix("add monitoring.notify to the document, and apply it");
 
-/// Returns a finding unless an action other than `own_action` has a recipient.
-pub(super) fn run(server: &Server, group_id: &Value, own_action: &str) -> Option<Finding> {
-    let warning = RULE.finding("zabbix", Status::Warn);
-    match has_recipient(server, group_id, own_action) {
+/// Returns a failure unless an action has a recipient. Those whose names start with `ignored` do not count.
+pub(super) fn run(server: &Server, group_id: &Value, ignored: &str) -> Option<Finding> {
+    let failure = RULE.finding("zabbix", Status::Fail);
+    match has_recipient(server, group_id, ignored) {
         Ok(true) => None,
-        Ok(false) => Some(warning.with_current("none that this login can see")),
+        Ok(false) => Some(failure.with_current("none that this login can see")),
         Err(error) => Some(Finding {
             status: Status::Unknown,
             why: format!("it is unknown whether anybody is told of problems: {error}"),
-            ..warning
+            ..failure
         }),
     }
 }
@@ -32,11 +32,11 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn has_recipient(server: &Server, group_id: &Value, own_action: &str) -> Result<bool> {
+fn has_recipient(server: &Server, group_id: &Value, ignored: &str) -> Result<bool> {
     let query = json!({"output": ["name"], "filter": {"eventsource": 0, "status": 0}, "selectFilter": "extend", "selectOperations": "extend"});
     let actions: Vec<Value> = server.query_list("action.get", &query)?;
     let actions = actions.iter().filter(|action| {
-        !action["name"].as_str().is_some_and(|name| name.starts_with(own_action))
+        !action["name"].as_str().is_some_and(|name| name.starts_with(ignored))
             && may_cover(&action["filter"], group_id)
     });
     for operation in actions.flat_map(|action| items(&action["operations"])) {

@@ -1,7 +1,7 @@
 //! The fields of the objects that `monitoring.notify` stands for. Numbers are text, as Zabbix returns them.
 
 use cli::{Context, Error, Result};
-use platform::alerting::{WebhookFields, WebhookFormat};
+use platform::alerting::{Labels, Route, WebhookFields, WebhookFormat};
 use platform::{Login, Mail};
 use serde_json::{Value, json};
 use zabbix::Api;
@@ -18,11 +18,16 @@ request.post(url, JSON.stringify(message));
 if (request.getStatus() < 200 || request.getStatus() > 299) throw 'status ' + request.getStatus();
 return 'OK';";
 
-/// Fills in one of two bodies, whose texts that start with `$` name a field.
+/// Fills in one of two bodies, whose texts that start with `$` name a field. The start follows from the problem's age, such as
+/// `1h 2m 3s`, since Zabbix gives a time only in a zone that it does not name.
 const FORMAT_SCRIPT: &str = "var fields = JSON.parse(value), request = new HttpRequest(), isOver = fields.status === 'RESOLVED';
 fields.id = fields.host + '/' + fields.id;
 fields.level = fields.severity >= 4 ? 'critical' : 'warning';
 fields.escaped_text = (fields.subject + '\\n' + fields.body).replace(/&/g, '&amp;').replace(/</g, '&lt;').replace(/>/g, '&gt;');
+var SECONDS = {s: 1, m: 60, h: 3600, d: 86400, M: 30 * 86400, y: 365 * 86400}, age = 0;
+(fields.age || '').replace(/(\\d+)([smhdMy])/g, function (part, count, unit) { age += count * SECONDS[unit]; });
+fields.starts_at = new Date(Date.now() - age * 1000).toISOString();
+JSON.parse(fields.tags || '[]').forEach(function (tag) { fields['tag_' + tag.tag] = tag.value || undefined; });
 fields.ends_at = new Date(Date.now() + (isOver ? 0 : 365 * 86400000)).toISOString();
 request.addHeader('Content-Type: application/json');
 request.post(fields.url, JSON.stringify(BODIES[isOver ? 1 : 0], function (name, text) {
@@ -37,6 +42,14 @@ const PLACEHOLDERS: WebhookFields = WebhookFields {
     id: "$id",
     host: "$host",
     level: "$level",
+    labels: Labels {
+        cluster: "$cluster",
+        area: "$tag_area",
+        check: "$tag_check",
+        namespace: "$tag_namespace",
+        object: "$tag_object",
+    },
+    starts_at: "$starts_at",
     ends_at: "$ends_at",
     routing_key: "$routing_key",
 };
@@ -56,7 +69,7 @@ fn media_type(kind: &str) -> Value {
         {"eventsource": "0", "recovery": "0", "subject": "Problem: {EVENT.NAME} [{HOST.NAME}]",
          "message": format!("{{ITEM.VALUE}}\n{{TRIGGER.DESCRIPTION}}\n{since}")},
         {"eventsource": "0", "recovery": "1", "subject": "Resolved: {EVENT.NAME} [{HOST.NAME}]",
-         "message": format!("It has ended after {{EVENT.DURATION}}.\n\n{since}")},
+         "message": format!("It has ended after {{EVENT.DURATION}}.\n\n{since}\n{{EVENT.UPDATE.HISTORY}}")},
     ]})
 }
 
@@ -98,12 +111,11 @@ fn script_type(script: &str, parameters: &[(&str, &str)]) -> Value {
     fields
 }
 
-pub(super) fn webhook_type(
-    source: &str,
-    format: Option<WebhookFormat>,
-    routing_key: Option<&str>,
-) -> Result<Value> {
-    let (url, routing_key) = (read_url(source)?, routing_key.map(read_secret).transpose()?);
+pub(super) fn webhook_type(source: &str, route: &Route, cluster: &str) -> Result<Value> {
+    let url = read_url(source)?;
+    let format = route.webhook_format;
+    let routing_key = route.routing_key.as_deref().map(read_secret).transpose()?;
+
     let mut parameters = vec![
         ("url", &*url),
         ("subject", "{ALERT.SUBJECT}"),
@@ -114,6 +126,10 @@ pub(super) fn webhook_type(
         ("host", "{HOST.NAME}"),
     ];
     parameters.extend(routing_key.as_ref().map(|key| ("routing_key", key.trim())));
+    if format == Some(WebhookFormat::Alertmanager) {
+        parameters.extend([("age", "{EVENT.AGE}"), ("tags", "{EVENT.TAGSJSON}"), ("cluster", cluster)]);
+    }
+
     let script = format.map(|format| {
         format!(
             "var BODIES = {};\n{FORMAT_SCRIPT}",

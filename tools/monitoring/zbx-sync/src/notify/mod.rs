@@ -1,29 +1,35 @@
 //! The subcommand `notify`: the objects by which Zabbix tells a person of a problem.
 //!
-//! `desired` and `actions` build them from the document, `objects` brings Zabbix into line, `audit` looks for any action that reaches
-//! a person, and `test` sends a message.
+//! `desired`, `filter` and `actions` build them from the document, and `objects` brings Zabbix into line. `audit` looks for any
+//! action that reaches a person, `unsent` for open problems that a recipient lacks, and `test` sends a message.
 
 mod actions;
 mod audit;
 mod desired;
+mod filter;
 mod objects;
 pub(crate) mod silence;
 mod test;
+mod unsent;
 
 use cli::{Answer, Error, Out, Result, RunContext};
 use http_options::{ConnectionArgs, Url};
 use platform::Platform;
-use platform::alerting::Route;
+use platform::alerting::{Route, WebhookFormat};
 use platform_options::PlatformArgs;
-use records::{Finding, Rule, Severity, Status};
+use records::{Change, Rule, Severity};
 use serde_json::{Value, json};
 
 use self::actions::Actions;
+use self::filter::Filter;
 use self::objects::{ACTION, MEDIA_TYPE, Objects, USER, USER_GROUP};
+use self::unsent::{Channel, Problem, Recipient, Unsent};
 use crate::document::cluster_group;
 use crate::server::Server;
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
+/// A medium needs an address, although a webhook has its URL.
+const WEBHOOK_ADDRESS: &str = "webhook";
 const DRIFT_RULE: Rule = Rule::new(
     TOOL,
     "notify",
@@ -66,40 +72,57 @@ pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
         let monitoring = platform.monitoring.as_ref().ok_or_else(|| missing(" with monitoring"))?;
         return out.emit_findings(test::run(&server, &platform, &monitoring.psk, &context)?);
     }
+
     let group_id = &host_group_id(&server, &platform)?;
-    let mut objects = Objects {
-        server: &server,
-        is_writing: args.step == Step::Apply,
-        changes: Vec::new(),
-        kept: Vec::new(),
-    };
-    if objects.is_writing {
-        let result = converge(&mut objects, &platform, group_id);
-        objects.changes.drain(..).try_for_each(|change| out.emit(&change))?;
-        result?;
-        objects.is_writing = false;
+    let mut findings = Vec::new();
+    if args.step == Step::Apply {
+        let mut objects = Objects::new(&server, true);
+        let recipients = converge(&mut objects, &platform, group_id);
+        emit_changes(&objects.changes, out)?;
+
+        let unsent = Unsent { server: &server, host_group_id: group_id, recipients: &recipients? };
+        let problems = unsent.reopen(!objects.changes.is_empty(), &context)?;
+        let (reopened, stuck): (Vec<_>, Vec<_>) = problems.iter().partition(|problem| problem.is_reopenable);
+        emit_changes(&reopened.into_iter().map(Problem::change).collect::<Vec<_>>(), out)?;
+        findings.extend(stuck.into_iter().map(Problem::finding));
     }
-    converge(&mut objects, &platform, group_id)?;
-    let changes = objects.changes;
+
+    let mut objects = Objects::new(&server, false);
+    let recipients = converge(&mut objects, &platform, group_id)?;
+    let mut pending = objects.changes;
+    let unsent = Unsent { server: &server, host_group_id: group_id, recipients: &recipients };
     if args.step == Step::Plan {
-        changes.iter().try_for_each(|change| out.emit(change))?;
+        for problem in unsent.list(!pending.is_empty())? {
+            if problem.is_reopenable {
+                pending.push(problem.change());
+            } else {
+                findings.push(problem.finding());
+            }
+        }
+        emit_changes(&pending, out)?;
     } else {
-        out.emit_findings(changes.iter().map(|change| DRIFT_RULE.pass_if(&change.target, false)))?;
+        findings.extend(pending.iter().map(|change| DRIFT_RULE.pass_if(&change.target, false)));
     }
+
     if args.step == Step::Check {
-        out.emit_findings(silence::active(&server, &platform)?)?;
+        findings.extend(unsent.list(false)?.iter().map(Problem::finding));
+        findings.extend(silence::active(&server, &platform)?);
     }
-    if platform.monitoring.as_ref().is_none_or(|monitoring| monitoring.notify.is_none()) {
-        let mut finding = audit::run(&server, group_id, &object_name(&platform));
-        if args.step != Step::Check {
-            // The changes do not depend on it.
-            finding = finding.map(|finding| Finding { status: Status::Warn, ..finding });
-        }
-        if out.emit_findings(finding)? == Answer::No {
-            return Ok(Answer::No);
-        }
+
+    // Our own actions reach a person once they are in line. Without `notify`, they are about to be deleted.
+    if recipients.is_empty() {
+        findings.extend(audit::run(&server, group_id, &object_name(&platform)));
+    } else if args.step == Step::Check && !pending.is_empty() {
+        findings.extend(audit::run(&server, group_id, &platform.heartbeat_user()));
     }
-    Ok(Answer::from(changes.is_empty()))
+
+    let has_passed = out.emit_findings(findings)? == Answer::Yes;
+    Ok(Answer::from(has_passed && pending.is_empty()))
+}
+
+fn emit_changes(changes: &[Change], out: &mut Out) -> Result<()> {
+    changes.iter().try_for_each(|change| out.emit(change))?;
+    out.flush()
 }
 
 /// Returns null if the cluster has no hosts in Zabbix yet.
@@ -113,44 +136,62 @@ fn object_name(platform: &Platform) -> String {
 }
 
 /// Creates each object before those that refer to it, and deletes it after them.
-fn converge(objects: &mut Objects, platform: &Platform, group_id: &Value) -> Result<()> {
-    let name = object_name(platform);
-    objects.kept.clear();
-    if let Some((monitoring, notify)) =
-        platform.monitoring.as_ref().and_then(|monitoring| Some((monitoring, monitoring.notify.as_ref()?)))
+fn converge(objects: &mut Objects, platform: &Platform, group_id: &Value) -> Result<Vec<Recipient>> {
+    let mut recipients = Vec::new();
+    if let Some(monitoring) = &platform.monitoring
+        && let Some(notify) = &monitoring.notify
     {
         let actions = Actions { notify, host_group_id: group_id };
-        add_recipients(objects, platform, &actions)?;
-        if let Some(heartbeat) = &notify.heartbeat {
-            let (name, api) = (platform.heartbeat_user(), &objects.server.api);
-            let type_id =
-                objects.ensure(&MEDIA_TYPE, &name, desired::heartbeat_type(heartbeat.webhook.as_deref())?)?;
-            let user_group_id =
-                objects.ensure(&USER_GROUP, &name, desired::user_group(group_id, true, api))?;
-            let password =
-                platform::alerting::heartbeat_password(&read_secret(&monitoring.psk)?, files::sha256_hex);
-            // Zabbix does not return a password, so another field shows which one the user has.
-            let user = json!({"usrgrps": [{"usrgrpid": user_group_id}], "medias": [desired::medium(&type_id, &json!("heartbeat"))],
-                "surname": files::sha256_hex(password.as_bytes())[..12], "passwd": password});
-            let user_id = objects.ensure(&USER, &name, user)?;
-            objects.ensure(&ACTION, &name, actions.heartbeat(&user_id))?;
-        }
+        recipients = add_recipients(objects, platform, &actions)?;
+        add_heartbeat(objects, platform, &actions, &monitoring.psk)?;
     }
-    [ACTION, USER, USER_GROUP, MEDIA_TYPE].iter().try_for_each(|kind| objects.remove_others(kind, &name))
+
+    for kind in [ACTION, USER, USER_GROUP, MEDIA_TYPE] {
+        objects.remove_others(&kind, &object_name(platform))?;
+    }
+    Ok(recipients)
+}
+
+fn add_heartbeat(objects: &mut Objects, platform: &Platform, actions: &Actions, psk: &str) -> Result<()> {
+    let name = platform.heartbeat_user();
+    let webhook = actions.notify.heartbeat.as_ref().and_then(|heartbeat| heartbeat.webhook.as_deref());
+    let type_id = objects.ensure(&MEDIA_TYPE, &name, desired::heartbeat_type(webhook)?)?;
+
+    let user_group = desired::user_group(actions.host_group_id, true, &objects.server.api);
+    let user_group_id = objects.ensure(&USER_GROUP, &name, user_group)?;
+
+    let password = platform::alerting::heartbeat_password(&read_secret(psk)?, files::sha256_hex);
+    // Zabbix does not return a password, so another field shows which one the user has.
+    let user = json!({"usrgrps": [{"usrgrpid": user_group_id}], "medias": [desired::medium(&type_id, &json!("heartbeat"))],
+        "surname": files::sha256_hex(password.as_bytes())[..12], "passwd": password});
+    let user_id = objects.ensure(&USER, &name, user)?;
+
+    objects.ensure(&ACTION, &name, actions.heartbeat(&user_id)).map(drop)
+}
+
+/// The objects that all recipients share.
+struct Shared<'a> {
+    cluster: &'a str,
+    actions: &'a Actions<'a>,
+    mail_type_id: Option<Value>,
+    user_group_id: Value,
 }
 
 /// Adds a user and actions for `notify` itself, and for each route.
-fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions) -> Result<()> {
-    let (notify, name, api) = (actions.notify, object_name(platform), &objects.server.api);
-    let mail_type = notify
-        .mail
-        .as_ref()
-        .map(|mail| desired::mail_type(mail, platform.logins.get("mail"), api))
-        .transpose()?;
-    let mail_type_id =
-        mail_type.map(|fields| objects.ensure(&MEDIA_TYPE, &format!("{name} mail"), fields)).transpose()?;
+fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions) -> Result<Vec<Recipient>> {
+    let notify = actions.notify;
+    let name = object_name(platform);
+    let api = &objects.server.api;
+
+    let mut mail_type_id = None;
+    if let Some(mail) = &notify.mail {
+        let fields = desired::mail_type(mail, platform.logins.get("mail"), api)?;
+        mail_type_id = Some(objects.ensure(&MEDIA_TYPE, &format!("{name} mail"), fields)?);
+    }
     let user_group_id =
         objects.ensure(&USER_GROUP, &name, desired::user_group(actions.host_group_id, false, api))?;
+    let shared = Shared { cluster: &platform.cluster.name, actions, mail_type_id, user_group_id };
+
     let own = Route {
         to: notify.mail.iter().flat_map(|mail| mail.to.clone()).collect(),
         webhook: notify.webhook.clone(),
@@ -158,29 +199,77 @@ fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions)
         routing_key: notify.routing_key.clone(),
         ..Route::default()
     };
-    for route in std::iter::once(None).chain(notify.routes.iter().map(Some)) {
-        let name = route.map_or(name.clone(), |route| format!("{name} route {}", route.name));
-        let Route { to, webhook, webhook_format, routing_key, .. } = route.unwrap_or(&own);
-        let mut media = Vec::from_iter(
-            mail_type_id.as_ref().filter(|_| !to.is_empty()).map(|id| desired::medium(id, &json!(to))),
-        );
-        if let Some(source) = webhook {
-            let fields = desired::webhook_type(source, *webhook_format, routing_key.as_deref())?;
-            media.push(desired::medium(
-                &objects.ensure(&MEDIA_TYPE, &format!("{name} webhook"), fields)?,
-                &json!("webhook"),
-            ));
-        }
-        let user_id = objects.ensure(
-            &USER,
+    let mut recipients =
+        vec![add_recipient(objects, &shared, &name, &own, Filter::for_recipient(notify, None))?];
+    for route in &notify.routes {
+        let name = format!("{name} route {}", route.name);
+        recipients.push(add_recipient(
+            objects,
+            &shared,
             &name,
-            json!({"usrgrps": [{"usrgrpid": user_group_id}], "medias": media}),
-        )?;
-        for (level, action) in actions.of(route, &user_id) {
-            objects.ensure(&ACTION, format!("{name} {level}").trim_end(), action)?;
+            route,
+            Filter::for_recipient(notify, Some(route)),
+        )?);
+    }
+    Ok(recipients)
+}
+
+fn add_recipient(
+    objects: &mut Objects,
+    shared: &Shared,
+    name: &str,
+    route: &Route,
+    filters: Vec<Filter>,
+) -> Result<Recipient> {
+    let mut media = Vec::new();
+    let mut channels = Vec::new();
+    if let Some(type_id) = &shared.mail_type_id
+        && !route.to.is_empty()
+    {
+        media.push(desired::medium(type_id, &json!(route.to)));
+        for address in &route.to {
+            channels.push(Channel {
+                media_type_id: type_id.clone(),
+                address: address.clone(),
+                is_redirected: false,
+            });
         }
     }
-    Ok(())
+
+    let mut alertmanager_type_id = None;
+    if let Some(source) = &route.webhook {
+        let type_name = format!("{name} webhook");
+        let fields = desired::webhook_type(source, route, shared.cluster)?;
+        let type_id = objects.ensure(&MEDIA_TYPE, &type_name, fields)?;
+        media.push(desired::medium(&type_id, &json!(WEBHOOK_ADDRESS)));
+
+        // The parameters have the URL.
+        let is_redirected = objects.has_updated(&MEDIA_TYPE, &type_name, "parameters");
+        channels.push(Channel {
+            media_type_id: type_id.clone(),
+            address: WEBHOOK_ADDRESS.to_owned(),
+            is_redirected,
+        });
+        if route.webhook_format == Some(WebhookFormat::Alertmanager) {
+            alertmanager_type_id = Some(type_id);
+        }
+    }
+
+    let user = json!({"usrgrps": [{"usrgrpid": shared.user_group_id}], "medias": media});
+    let user_id = objects.ensure(&USER, name, user)?;
+    let mut action_ids = Vec::new();
+    for filter in &filters {
+        let action_name = format!("{name} {}", filter.level.name()).trim_end().to_owned();
+        action_ids.push(objects.ensure(&ACTION, &action_name, shared.actions.messages(filter, &user_id))?);
+        if let Some(type_id) = &alertmanager_type_id {
+            objects.ensure(
+                &ACTION,
+                &format!("{action_name} resend"),
+                shared.actions.resends(filter, &user_id, type_id),
+            )?;
+        }
+    }
+    Ok(Recipient { user_id, channels, filters, action_ids })
 }
 
 fn read_secret(reference: &str) -> Result<String> {

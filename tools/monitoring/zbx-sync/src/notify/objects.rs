@@ -53,13 +53,19 @@ fn role_and_password(server: &Server) -> Result<Value> {
 
 pub(super) struct Objects<'a> {
     pub(super) server: &'a Server,
-    pub(super) is_writing: bool,
+    is_writing: bool,
     pub(super) changes: Vec<Change>,
     /// The kind and the name of each object that is wanted.
-    pub(super) kept: Vec<(&'static str, String)>,
+    kept: Vec<(&'static str, String)>,
+    /// The kind, the name and the field of each update.
+    updated_fields: Vec<(&'static str, String, String)>,
 }
 
-impl Objects<'_> {
+impl<'a> Objects<'a> {
+    pub(super) fn new(server: &'a Server, is_writing: bool) -> Self {
+        Self { server, is_writing, changes: Vec::new(), kept: Vec::new(), updated_fields: Vec::new() }
+    }
+
     /// Gives an object these fields, and returns its ID; null if its creation is only planned.
     pub(super) fn ensure(&mut self, kind: &Kind, name: &str, mut desired: Value) -> Result<Value> {
         self.kept.push((kind.api, name.to_owned()));
@@ -92,10 +98,17 @@ impl Objects<'_> {
             .map(|(field, _)| field.clone())
             .collect();
         if !differing.is_empty() {
+            self.updated_fields
+                .extend(differing.iter().map(|field| (kind.api, name.to_owned(), field.clone())));
             desired[kind.id] = live[kind.id].clone();
             self.change(kind, name, Action::Update, &desired, Some(differing.join(", ")))?;
         }
         Ok(live[kind.id].clone())
+    }
+
+    /// Whether this run has changed, or would change, a field of an object that existed.
+    pub(super) fn has_updated(&self, kind: &Kind, name: &str, field: &str) -> bool {
+        self.updated_fields.contains(&(kind.api, name.to_owned(), field.to_owned()))
     }
 
     /// Deletes the objects whose names start with `prefix`, unless they are wanted.
@@ -151,6 +164,7 @@ impl Objects<'_> {
 fn is_own_suffix(suffix: &str) -> bool {
     let words: Vec<_> = suffix.split_whitespace().collect();
     let rest = if let ["route", _, rest @ ..] = &words[..] { rest } else { &words };
+    let rest = rest.strip_suffix(&["resend"]).unwrap_or(rest);
     matches!(rest, [] | ["mail" | "webhook" | "heartbeat" | "critical" | "warning"])
 }
 

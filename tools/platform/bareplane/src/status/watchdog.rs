@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cli::{Context, Result};
-use platform::alerting::{WebhookFields, WebhookFormat};
+use platform::alerting::{Labels, WebhookFields, WebhookFormat};
 use platform::{Mail, Platform};
 use serde_json::json;
 
@@ -175,6 +175,14 @@ impl Watchdog<'_> {
                     id,
                     host,
                     level: "critical",
+                    labels: Labels {
+                        cluster: &self.platform.cluster.name,
+                        area: "monitoring",
+                        check: "zabbix",
+                        namespace: "",
+                        object: "zabbix",
+                    },
+                    starts_at: &format!("{now:.3}"),
                     ends_at: &format!(
                         "{:.3}",
                         now + Duration::from_hours(if is_resolved { 0 } else { 365 * 24 })

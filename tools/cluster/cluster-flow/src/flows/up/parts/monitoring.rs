@@ -102,6 +102,11 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
     if !refused.is_empty() {
         run.report.message(REFUSAL_NOTE);
     }
+    // The actions come before the agents, since Zabbix runs one only for a problem that opens after it.
+    if synced.status <= 1 {
+        notify(run, verb.as_str())?;
+    }
+
     let hosts = hosts.without(&refused);
     let poller = hosts.named(run.platform().bmc_poller().map(|host| host.name.as_str()));
     if verb == Verb::Apply {
@@ -119,7 +124,7 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
     if verb == Verb::Apply {
         await_values(run, &hosts)?;
     }
-    if synced.status > 1 { Ok(()) } else { notify(run, verb.as_str()) }
+    Ok(())
 }
 
 fn notify(run: &mut Run, subcommand: &str) -> Outcome {
