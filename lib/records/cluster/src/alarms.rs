@@ -139,6 +139,8 @@ pub enum Origin<'a> {
     DeadNode(&'a str),
     /// Its image cannot be pulled from this registry.
     Registry(&'a str),
+    /// Its pod cannot start for this reason of Kubernetes, such as `Unschedulable`.
+    Reason(&'a str),
     /// The kubelet of this node has reported it.
     Kubelet(&'a str),
 }
@@ -149,6 +151,7 @@ impl<'a> Origin<'a> {
         match reference.split_once('/')? {
             ("node", name) => Some(Self::DeadNode(name)),
             ("registry", name) => Some(Self::Registry(name)),
+            ("reason", name) => Some(Self::Reason(name)),
             ("kubelet", name) => Some(Self::Kubelet(name)),
             _ => None,
         }
@@ -159,6 +162,7 @@ impl<'a> Origin<'a> {
         match self {
             Self::DeadNode(name) => format!("node/{name}"),
             Self::Registry(name) => format!("registry/{name}"),
+            Self::Reason(name) => format!("reason/{name}"),
             Self::Kubelet(name) => format!("kubelet/{name}"),
         }
     }

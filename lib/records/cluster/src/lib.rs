@@ -17,6 +17,7 @@ mod network;
 mod roll;
 pub mod rotation;
 mod ssh;
+pub mod subject;
 pub mod volumes;
 
 pub use access::Access;

@@ -90,9 +90,11 @@
 //! of the whole cluster, to the Zabbix host `cluster NAME`. The hosts have no login to Kafka, and none that may search
 //! the logs; they check that the log servers respond instead. The status is 0 if Zabbix has the result, else 3.
 //!
-//! It counts in /run how long each problem has lasted, and sends only those that are due. If Zabbix refuses three runs in a
-//! row, says that it has no database, or has sent no heartbeat for four minutes, that control plane itself tells the recipients of `monitoring.notify`, and
-//! again when Zabbix is back. bareplane-alarms(7) explains each alarm.
+//! It counts in /run how long each problem has lasted, and sends only those that are due. A run counts only if the host could
+//! reach Zabbix before and after its checks, so what it saw while it was cut off raises nothing.
+//!
+//! If Zabbix refuses three runs in a row, says that it has no database, or has sent no heartbeat for four minutes, that control
+//! plane itself tells the recipients of `monitoring.notify`, and again when Zabbix is back. bareplane-alarms(7) explains each alarm.
 //!
 //! # History
 //! `history` lists the undo journals of all hosts and of this machine, oldest first, each with the command that

@@ -36,8 +36,6 @@ monitoring:
     mail: {server: "mail.lan:587", from: zabbix@shop.lan, to: [oncall@shop.lan]}
     # A critical problem is sent again until somebody acknowledges it.
     repeat: 1h
-    # The control planes report it if Zabbix stops sending messages.
-    heartbeat: {}
   # Your own sites, such as https://shop.lan/health.
   urls: []
 

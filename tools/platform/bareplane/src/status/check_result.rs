@@ -1,6 +1,6 @@
 //! The subcommand `report`: sends the result of any check command to Zabbix, for monitor-check.
 //!
-//! Such checks run at intervals of their own, so Zabbix cannot end a problem by counting runs. The state lists the open ones,
+//! Such checks run at intervals of their own, so Zabbix cannot end a problem by counting runs. The tracker has the open ones,
 //! and the first complete result without one of them ends it.
 
 use std::collections::BTreeSet;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use cli::{Answer, Context, Out, Result};
 use serde_json::Value;
 
+use super::tracker::{Hold, Tracker};
 use super::zabbix::{self, Notice, ProblemItems, Triggers};
 
 const MAX_PROBLEMS: usize = 200;
@@ -86,7 +87,7 @@ fn headline(finding: &Value) -> String {
 
 /// Returns an ID that needs no quotes in a key. Releases up to 0.2.0 encoded it with jq, which has left `!*'()` alone until
 /// its version 1.7; an open problem keeps either spelling.
-fn problem_id(identity: &str, open: &BTreeSet<String>) -> String {
+fn problem_id(identity: &str, tracker: &Tracker) -> String {
     let encode = |kept: &[u8]| {
         let encode_byte = |byte: u8| {
             if byte.is_ascii_alphanumeric() || kept.contains(&byte) {
@@ -97,7 +98,7 @@ fn problem_id(identity: &str, open: &BTreeSet<String>) -> String {
         };
         format!("{:.MAX_ID_BYTES$}", identity.bytes().map(encode_byte).collect::<String>())
     };
-    Some(encode(b"-_.~")).filter(|id| open.contains(id)).unwrap_or_else(|| encode(b"-_.~!*'()"))
+    Some(encode(b"-_.~")).filter(|id| tracker.is_raised(id)).unwrap_or_else(|| encode(b"-_.~!*'()"))
 }
 
 impl CheckResult {
@@ -148,9 +149,9 @@ impl CheckResult {
     }
 
     /// Returns a problem for each finding, and one for the messages of a check that has failed without any. The worst is first.
-    fn notices(&self, name: &str, open: &BTreeSet<String>) -> Vec<Notice> {
+    fn notices(&self, name: &str, tracker: &Tracker) -> Vec<Notice> {
         let notice = |identity: &str, object: &str, is_urgent, text: String| Notice {
-            id: problem_id(&format!("{name} {} {identity}", zabbix::level(is_urgent)), open),
+            id: problem_id(&format!("{name} {} {identity}", zabbix::level(is_urgent)), tracker),
             title: format!("{name}: {}", text.lines().next().unwrap_or_default()),
             text: format!("{}: {text}", zabbix::level(is_urgent)),
             area: "",
@@ -203,17 +204,19 @@ fn recent_checks(directory: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-fn read_open(path: &Path) -> BTreeSet<String> {
-    fs::read_to_string(path).unwrap_or_default().split_whitespace().map(str::to_owned).collect()
-}
+/// Changes the saved problems. It keeps those that an overlapping run has added.
+fn update_state(path: &Path, notices: &[Notice], ended: &[String]) -> Result<()> {
+    let context = format!("writing {}", path.display());
+    let directory = path.parent().unwrap_or(path);
+    fs::create_dir_all(directory).unavailable(&context)?;
+    let _lock = files::Lock::acquire_blocking(&directory.join(".lock")).unavailable(&context)?;
 
-/// Changes the saved list of open problems. It keeps those that an overlapping run has added.
-fn update_open(path: &Path, opened: &BTreeSet<String>, ended: &BTreeSet<String>) -> Result<()> {
-    let (context, directory) = (|| format!("writing {}", path.display()), path.parent().unwrap_or(path));
-    fs::create_dir_all(directory).unavailable(context())?;
-    let _lock = files::Lock::acquire_blocking(&directory.join(".lock")).unavailable(context())?;
-    let text: String = (&read_open(path) | opened).difference(ended).flat_map(|id| [id, "\n"]).collect();
-    files::replace(path, text.as_bytes(), &files::Attributes::mode(0o644)).map(drop).unavailable(context())
+    let mut tracker = Tracker::read(path)?;
+    for notice in notices {
+        tracker.entry(&notice.id).raise();
+    }
+    tracker.end_run(Hold::None, |id, _| !ended.iter().any(|ended_id| ended_id == id));
+    tracker.save(path).unavailable(context)
 }
 
 fn read_text(path: &Path) -> Result<String> {
@@ -240,21 +243,21 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     let mut checks = recent_checks(&markers);
     checks.insert(name.clone());
 
-    let open_file = state.join("problems").join(host).join(name);
-    let earlier = read_open(&open_file);
-    let mut notices = result.notices(name, &earlier);
+    let state_file = state.join("problems").join(host).join(name);
+    let mut tracker = Tracker::read(&state_file)?;
+    let mut notices = result.notices(name, &tracker);
     let summary =
         zabbix::summary(host, name, notices.first().map(|worst| worst.is_urgent), &result.summary());
     let (items, options) =
         (ProblemItems::OF_CHECKS, args.options.iter().map(String::as_str).collect::<Vec<_>>());
     let discovery = items.discovery(host, &notices);
-    let mut open: BTreeSet<_> = notices.iter().map(|notice| notice.id.clone()).collect();
-    if !result.is_complete() {
-        open.extend(earlier.iter().cloned());
-    }
+
+    let is_found = |id: &str| notices.iter().any(|notice| notice.id == id);
+    let ended = tracker.end_run(Hold::None, |id, _| is_found(id) || !result.is_complete());
+    let has_problems = !notices.is_empty();
+
     // The problems are saved before they are sent, so that a later run ends them.
-    let is_saved = update_open(&open_file, &open, &BTreeSet::new()).is_ok();
-    let ended = &earlier - &open;
+    let is_saved = update_state(&state_file, &notices, &[]).is_ok();
     let triggers = if is_saved { Triggers::Silence } else { Triggers::All };
     if triggers == Triggers::All {
         notices.clear();
@@ -263,12 +266,12 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
         vec![discovery, zabbix::checks(host, checks.iter().map(String::as_str), triggers), summary];
     values.extend(notices.iter().map(|notice| items.value(host, &notice.id, &notice.text)));
     values.extend(ended.iter().map(|id| items.value(host, id, "ok")));
-    let timeout = if is_known && open.is_empty() { Duration::ZERO } else { DISCOVERY_TIMEOUT };
+    let timeout = if is_known && !has_problems { Duration::ZERO } else { DISCOVERY_TIMEOUT };
     let delivery = zabbix::send(&args.server, &options, timeout, &values)?;
     delivery.messages.lines().for_each(cli::warn);
     delivery.refused.iter().try_for_each(|value| out.emit(value))?;
     if triggers == Triggers::Silence {
-        update_open(&open_file, &open, &ended)?;
+        update_state(&state_file, &notices, &ended)?;
     }
     if delivery.is_complete {
         // `status` reads the time of `sent`.
@@ -287,7 +290,7 @@ mod tests {
 
     fn notices(status: u8, findings: &[Value], stderr: &str) -> Vec<Notice> {
         let stdout = findings.iter().map(Value::to_string).collect::<Vec<_>>().join("\n");
-        CheckResult::parse("disks", status, &stdout, stderr).notices("disks", &BTreeSet::new())
+        CheckResult::parse("disks", status, &stdout, stderr).notices("disks", &Tracker::default())
     }
 
     fn finding(target: &str, status: &str) -> Value {
@@ -313,8 +316,27 @@ mod tests {
 
     #[test]
     fn an_open_problem_keeps_the_spelling_of_its_id() {
-        assert_eq!(problem_id("up(a) >= 2", &BTreeSet::new()), "up(a)%20%3E%3D%202");
+        assert_eq!(problem_id("up(a) >= 2", &Tracker::default()), "up(a)%20%3E%3D%202");
         let strict = "up%28a%29%20%3E%3D%202";
-        assert_eq!(problem_id("up(a) >= 2", &BTreeSet::from([strict.to_owned()])), strict);
+        let mut tracker = Tracker::default();
+        tracker.entry(strict).raise();
+        assert_eq!(problem_id("up(a) >= 2", &tracker), strict);
+    }
+
+    #[test]
+    fn the_list_of_an_earlier_release_keeps_its_problems_until_they_end() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("disks");
+        let [var, srv] =
+            ["var", "srv"].map(|name| format!("disks%20critical%20disk%20%2F{name}%20null%20null"));
+        fs::write(&path, format!("{srv}\n{var}\n")).unwrap();
+
+        update_state(&path, &notices(1, &[finding("/var", "fail")], ""), &[]).unwrap();
+        assert_eq!(Tracker::read(&path).unwrap().raised().collect::<Vec<_>>(), [&srv, &var]);
+        update_state(&path, &[], &[srv]).unwrap();
+        assert_eq!(Tracker::read(&path).unwrap().raised().collect::<Vec<_>>(), [&var]);
+
+        fs::write(&path, r#"{"version": 3}"#).unwrap();
+        assert!(Tracker::read(&path).is_err());
     }
 }

@@ -1,6 +1,7 @@
 //! Sorts the findings about components and objects of the cluster into their areas.
 
 use cluster_records::alarms::{CRASH_LOOP, JOB_FAILED};
+use cluster_records::subject::{Component, ObjectRef, Subject};
 use platform::Role;
 use records::{Finding, Severity, Status};
 
@@ -10,8 +11,9 @@ use super::probes::Probe;
 use super::report::Report;
 use crate::remote::shell_line;
 
-/// The checks that have the name of a kind, and the target `NAMESPACE/NAME`.
-pub(super) const KINDS: [&str; 5] = ["deployment", "statefulset", "daemonset", "cronjob", "application"];
+fn subject(finding: &Finding) -> Subject<'_> {
+    Subject::decode(&finding.check, &finding.target)
+}
 
 pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     let mut components = Report::new("components");
@@ -28,7 +30,7 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     // The cron job's own status hides a failure while the next run is active, which may be at every check.
     for finding in adopted.findings.iter_mut().filter(|finding| {
         finding.check == JOB_FAILED.check
-            && finding.target.contains("/cronjob/")
+            && matches!(subject(finding), Subject::Object(ObjectRef { kind: "cronjob", .. }))
             && finding.severity != Severity::Info
     }) {
         (finding.status, finding.severity) = (Status::Fail, Severity::High);
@@ -51,33 +53,35 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
 }
 
 fn area(finding: &Finding) -> &'static str {
-    match finding.target.split(' ').next().unwrap_or_default() {
-        "haproxy" => "balancers",
-        "etcd" => "etcd",
-        object
-            if object.contains('/')
-                || ["workloads-not-checked", "claims-without-backup"].contains(&finding.check.as_str()) =>
-        {
-            "rollouts"
-        }
-        _ => "nodes",
+    let is_about_workloads =
+        ["workloads-not-checked", "claims-without-backup"].contains(&finding.check.as_str());
+    match subject(finding) {
+        Subject::Component { component: Component::Haproxy { .. }, .. } => "balancers",
+        Subject::Component { component: Component::Etcd, .. } => "etcd",
+        Subject::Object(_) => "rollouts",
+        Subject::Named(_) if is_about_workloads => "rollouts",
+        Subject::Component { .. } | Subject::Named(_) => "nodes",
     }
 }
 
 pub(super) fn next_command(survey: &Survey, finding: &Finding) -> String {
-    if let Some((component, host)) = finding.target.split_once(" on ") {
-        return match component.split(' ').next().unwrap_or_default() {
-            unit @ ("haproxy" | "kubelet") => survey.ssh(host, &format!("journalctl -u {unit} -n 30")),
-            pod => kubectl(survey, &format!("-n kube-system logs --prefix -l component={pod}")),
-        };
-    }
-    match finding.target.split('/').collect::<Vec<_>>()[..] {
-        [namespace, kind, name] => kubectl(survey, &shell_line(&["-n", namespace, "describe", kind, name])),
-        [namespace, name] if KINDS.contains(&finding.check.as_str()) => {
-            kubectl(survey, &shell_line(&["-n", namespace, "describe", &finding.check, name]))
+    match subject(finding) {
+        Subject::Component { component: Component::Kubelet, host } => {
+            survey.ssh(host, "journalctl -u kubelet -n 30")
         }
-        [kind, name] => kubectl(survey, &shell_line(&["describe", kind, name])),
-        ["persistentvolumeclaims"] => kubectl(survey, "get persistentvolumeclaims -A"),
-        _ => kubectl(survey, "-n kube-system get pods -o wide"),
+        Subject::Component { component: Component::Haproxy { .. }, host } => {
+            survey.ssh(host, "journalctl -u haproxy -n 30")
+        }
+        Subject::Component { component, .. } => {
+            kubectl(survey, &format!("-n kube-system logs --prefix -l component={component}"))
+        }
+        Subject::Object(ObjectRef { namespace: Some(namespace), kind, name }) => {
+            kubectl(survey, &shell_line(&["-n", namespace, "describe", kind, name]))
+        }
+        Subject::Object(ObjectRef { namespace: None, kind, name }) => {
+            kubectl(survey, &shell_line(&["describe", kind, name]))
+        }
+        Subject::Named("persistentvolumeclaims") => kubectl(survey, "get persistentvolumeclaims -A"),
+        Subject::Named(_) => kubectl(survey, "-n kube-system get pods -o wide"),
     }
 }

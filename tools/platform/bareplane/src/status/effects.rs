@@ -1,5 +1,6 @@
 //! Finds the findings that follow from a host that is down, so that the text can fold them under it.
 
+use cluster_records::subject::WORKLOAD_KINDS;
 use records::{Finding, Status};
 
 use super::cluster::UNREACHABLE;
@@ -18,7 +19,7 @@ pub(super) fn follows_from(finding: &Finding, dead: &Finding) -> bool {
         return false;
     }
     let is_thinned = finding.status == Status::Warn
-        && (super::components::KINDS.contains(&finding.check.as_str()) || finding.check == "coredns-ready");
+        && (WORKLOAD_KINDS.contains(&finding.check.as_str()) || finding.check == "coredns-ready");
     is_thinned
         || PER_NODE_CHECKS.contains(&finding.check.as_str())
         || names(&finding.target, &dead.target)

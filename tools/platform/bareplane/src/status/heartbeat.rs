@@ -1,7 +1,9 @@
 //! Finds out whether Zabbix does anything with the values that it confirms.
 //!
-//! With `notify.heartbeat`, each run keeps a problem open, for which Zabbix sends a message every minute. The control planes
+//! With `notify`, each run keeps a problem open, for which Zabbix sends a message every minute. The control planes
 //! read the newest one through the API. That covers a proxy, the server, its database, and the processes that send alerts.
+//!
+//! A host that never had access to the API would take that for an outage. So it misses only what it has had before.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,6 +14,7 @@ use platform::{Notify, Platform};
 use serde_json::{Value, json};
 
 use super::http::Endpoint;
+use super::monitor::STATE_DIR;
 use super::probes::RATES_DIR;
 use super::watchdog::read_secret;
 use super::zabbix;
@@ -39,6 +42,43 @@ impl Outage {
     }
 }
 
+/// The most that this host has ever got from the API. Each but the first has a file in `STATE_DIR`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Access {
+    None,
+    /// A response, but no login.
+    Version,
+    Messages,
+}
+
+/// The file of a host that has read the heartbeat's messages. `status` looks for it.
+pub(super) const MESSAGES_MARKER: &str = "has-read-heartbeat";
+const VERSION_MARKER: &str = "has-reached-api";
+
+impl Access {
+    fn marker(self) -> Option<PathBuf> {
+        match self {
+            Self::None => None,
+            Self::Version => Some(Path::new(STATE_DIR).join(VERSION_MARKER)),
+            Self::Messages => Some(Path::new(STATE_DIR).join(MESSAGES_MARKER)),
+        }
+    }
+
+    /// Records this run's access, and returns the most of all runs.
+    fn record(self) -> Self {
+        let is_recorded = |access: &Self| access.marker().is_some_and(|marker| marker.exists());
+        let earlier = [Self::Messages, Self::Version].into_iter().find(is_recorded).unwrap_or(Self::None);
+
+        if self > earlier
+            && let Some(marker) = self.marker()
+        {
+            // On a full disk, a later run records it.
+            _ = fs::write(marker, "");
+        }
+        self.max(earlier)
+    }
+}
+
 fn notify(platform: &Platform) -> Option<&Notify> {
     platform.monitoring.as_ref()?.notify.as_ref()
 }
@@ -53,12 +93,18 @@ fn pause() -> Option<Duration> {
     fs::metadata(last_message_file()).ok()?.modified().ok()?.elapsed().ok()
 }
 
+/// Starts the wait for a message again, since a host that was cut off has not looked for one.
+pub(super) fn restart_count() {
+    // It does not exist before the first look.
+    _ = fs::remove_file(last_message_file());
+}
+
 /// Returns the values that keep the problem open.
 ///
 /// They close and reopen it if its messages have stopped: Zabbix starts an action only for a new problem, so one that is
 /// older than its action sends none. They also do so once a day, since Zabbix deletes messages only with their event.
 pub(super) fn values(platform: &Platform) -> Vec<Value> {
-    if notify(platform).is_none_or(|notify| notify.heartbeat.is_none()) {
+    if notify(platform).is_none() {
         return Vec::new();
     }
     let is_midnight = UNIX_EPOCH.elapsed().is_ok_and(|time| time.as_secs() % 86_400 < 70);
@@ -122,9 +168,10 @@ impl Api<'_> {
     }
 }
 
-/// Without a heartbeat, the API need not be reachable; only its own word on the database counts.
+/// Returns the outage of a Zabbix that has confirmed this run's values, if it has one.
 pub(super) fn check(platform: &Platform) -> Option<Outage> {
-    let (notify, base) = (notify(platform)?, platform.endpoints.zabbix.as_ref()?.api.as_ref()?);
+    notify(platform)?;
+    let base = platform.endpoints.zabbix.as_ref()?.api.as_ref()?;
     let url = format!("{}/api_jsonrpc.php", base.trim_end_matches("/api_jsonrpc.php").trim_end_matches('/'));
     let mut api = Api { platform, url, is_old: false };
     let response = api
@@ -136,19 +183,29 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
     {
         return Some(Outage::Refusal("Zabbix has no connection to its database".to_owned()));
     }
-    let seen = last_message_file();
-    if notify.heartbeat.is_none() {
-        _ = fs::remove_file(seen);
-        return None;
-    }
+
+    let has_version = response.as_ref().is_ok_and(|text| text.contains("\"result\""));
     let newest = response.and_then(|text| {
         api.is_old = ["\"6.0.", "\"6.2."].iter().any(|version| text.contains(version));
         api.newest_message()
     });
+    let access = match &newest {
+        Ok(_) => Access::Messages,
+        Err(_) if has_version => Access::Version,
+        Err(_) => Access::None,
+    };
+
     let id = newest.as_ref().ok().and_then(Value::as_str).unwrap_or_default();
-    if fs::read_to_string(&seen).ok().is_none_or(|known| !id.is_empty() && known != id) {
-        _ = fs::write(&seen, id);
+    let known_id = fs::read_to_string(last_message_file()).ok();
+    let is_alive = match access.record() {
+        Access::None => true,
+        Access::Version => has_version,
+        Access::Messages => !id.is_empty() && known_id.as_deref() != Some(id),
+    };
+    if is_alive || known_id.is_none() {
+        _ = fs::write(last_message_file(), id);
     }
+
     let pause = pause().filter(|pause| *pause > MAX_PAUSE)?;
     let cause = newest.err().map_or_default(|error| format!("; {error}"));
     Some(Outage::NoHeartbeat(format!(

@@ -8,10 +8,12 @@ use http_client::{Client, Options, Proxy, Request, Response, Token, Trust};
 use percent_encoding::percent_decode_str;
 use platform::Platform;
 use url::Url;
+use values::Address;
 
 pub(super) struct Endpoint {
     client: Client,
     url: Url,
+    proxy: Proxy,
     timeout: Duration,
 }
 
@@ -31,8 +33,18 @@ impl Endpoint {
         };
 
         let token = take_login(&mut url);
-        let client = Client::new(&Options { trust, token, proxy, ..Options::default() }).context(context)?;
-        Ok(Self { client, url, timeout })
+        let client = Client::new(&Options { trust, token, proxy: proxy.clone(), ..Options::default() })
+            .context(context)?;
+        Ok(Self { client, url, proxy, timeout })
+    }
+
+    /// Returns the server to which a request connects: the URL's own, or a proxy.
+    pub(super) fn first_hop(&self) -> Result<Address> {
+        let host = self.url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+        let server = Address { host, port: self.url.port_or_known_default().unwrap_or_default() };
+
+        let proxy = self.proxy.route(self.url.scheme(), &server, Instant::now() + self.timeout);
+        Ok(proxy.context("choosing a proxy")?.map_or(server, |proxy| proxy.address().clone()))
     }
 
     pub(super) fn post(&self, json: String, token: Option<&str>) -> http_client::Result<Response> {

@@ -3,13 +3,14 @@
 //! `host` runs the checks of one host. `probes` starts it on all, runs the local checks, and has `output` validate them.
 //! `cluster`, `services` and their siblings turn that into a `Report` for each area, and `render` prints the reports.
 //! `monitor` does the same on one host, and sends what `problems` makes of the reports to Zabbix. `check_result` sends
-//! the findings of any other command; both speak the protocol in `zabbix`.
+//! the findings of any other command; both remember problems in a `tracker`, and speak the protocol in `zabbix`.
 
 mod backups;
 mod causes;
 pub(crate) mod check_result;
 mod cluster;
 mod components;
+mod connection;
 mod curl;
 mod effects;
 mod facts;
@@ -30,6 +31,7 @@ mod services;
 mod sites;
 #[cfg(test)]
 mod tests;
+mod tracker;
 mod watchdog;
 mod workloads;
 mod zabbix;

@@ -1,8 +1,8 @@
 //! The subcommand `monitor`: runs the checks of one host, and sends its problems to Zabbix.
 
-use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
-use std::{fs, path::Path};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Input, Out, Result};
 use platform::alerting::WorkingHours;
@@ -10,20 +10,21 @@ use platform::{Host, Platform, Role};
 use records::{Finding, Severity};
 use serde_json::Value;
 
+use super::connection::{self, Connection};
 use super::heartbeat::{self, Outage};
 use super::host::{Caller, Prober, Settings};
 use super::operation::Operation;
 use super::probes::{Probes, RATES_DIR};
-use super::problems::{Situation, Tracker};
+use super::problems::{Counter, Situation};
 use super::render::{check_value, worst_first};
 use super::report::Report;
+use super::tracker::Tracker;
 use super::watchdog::Watchdog;
-use super::zabbix::{self, Triggers};
+use super::zabbix::{self, Delivery, Triggers};
 use super::{Scope, StatusArgs, Survey, problems};
 use crate::remote::RemoteArgs;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(40);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const STATE_DIR: &str = "/var/lib/bareplane/monitor";
 /// The item by which one host says why another is silent or out of order.
 const EXCUSE_KEY: &str = "bareplane.excuse";
@@ -57,6 +58,8 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     fs::create_dir_all(RATES_DIR).unwrap_or_else(|error| cli::warn(format!("creating {RATES_DIR}: {error}")));
     let args =
         &StatusArgs { remote: RemoteArgs::for_hints(&args.commands), pipeline: Vec::new(), timeout: None };
+
+    let connection = Connection::before_checks(&endpoint.server);
     let is_reporter = reports_for_cluster(platform, host);
     let caller = if is_reporter { Caller::Reporter } else { Caller::Standby };
     let settings =
@@ -77,32 +80,54 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         values.extend(hosts.iter().map(|host| zabbix::value(host, EXCUSE_KEY, "planned")));
     }
     values.extend(summaries(host, &own, &cluster));
-    let situation =
-        Situation { operation: &operation, is_working_time: is_working_time(platform).unwrap_or(true) };
-    values.extend(alarms(&name, &own, &situation, "host-problems"));
+
+    let is_working_time = is_working_time(platform).unwrap_or(true);
+    let mut states = Vec::new();
+    let mut alarms = |host: &str, reports: &[Report], state_name: &str| {
+        let (mut state, counter) = State::load(state_name, connection);
+        let situation = Situation { counter, operation: &operation, is_working_time };
+        let values = problems::values(host, reports, &situation, &mut state.tracker);
+        states.push(state);
+        values
+    };
+    values.extend(alarms(&name, &own, "host-problems"));
     if is_reporter {
         let unready = worst_first(&cluster).into_iter().filter(|finding| finding.check == "node-ready");
         let hosts = unready.filter_map(|finding| {
             platform.hosts.iter().find(|host| platform.matches_node_name(host, &finding.target))
         });
         values.extend(hosts.map(|host| zabbix::value(&host.name, EXCUSE_KEY, "not ready")));
-        values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, &situation, "cluster-problems"));
+        values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, "cluster-problems"));
         values.extend(heartbeat::values(platform));
     }
     values.iter().try_for_each(|value| out.emit(value))?;
-    let result = send(&values, &endpoint.server, &platform.psk_identity());
+
+    let sent_at = Instant::now();
+    let delivery = send(&values, &endpoint.server, &platform.psk_identity());
+    let delivery_time = delivery.is_ok().then(|| sent_at.elapsed());
+    if connection.after_delivery(delivery_time) {
+        states.iter().for_each(State::save);
+    }
+    let result = delivery.and_then(|delivery| require_lists(&delivery, &endpoint.server));
+
     let sent_file = Path::new(STATE_DIR).join("sent");
     let mut outage = None;
     // Until the first success, cluster-up is watching.
     if host.has_role(Role::ControlPlane) && sent_file.exists() {
-        outage = result
-            .as_ref()
-            .map_or_else(|error| Some(Outage::Refusal(error.to_string())), |()| heartbeat::check(platform));
+        if connection != Connection::Unbroken && result.is_ok() && !watchdog.has_open_problem() {
+            heartbeat::restart_count();
+        }
+        outage = match &result {
+            Ok(()) => heartbeat::check(platform),
+            Err(error) => Some(Outage::Refusal(error.to_string())),
+        };
+
         // A host that was cut off took itself for the reporter, and may be back by now.
-        let notified = outage.as_ref().map_or_else(
-            || watchdog.report_recovery(),
-            |outage| watchdog.report_outage(outage, reports_for_cluster(platform, host)),
-        );
+        let has_returned = || result.is_err() && connection.has_returned(&endpoint.server);
+        let notified = match &outage {
+            Some(outage) => watchdog.report_outage(outage, reports_for_cluster(platform, host), has_returned),
+            None => watchdog.report_recovery(),
+        };
         notified.unwrap_or_else(|error| cli::warn(error.to_string()));
     }
     result?;
@@ -113,13 +138,35 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     outage.map_or(Ok(Answer::Yes), |outage| Err(Error::unavailable("checking Zabbix", outage.reason())))
 }
 
-/// Returns the values for the problems of a Zabbix host, and remembers them under this name.
-fn alarms(host: &str, reports: &[Report], situation: &Situation, state_name: &str) -> Vec<Value> {
-    let path = Path::new(RATES_DIR).join(state_name);
-    let mut tracker = Tracker::load(&path);
-    let values = problems::values(host, reports, situation, &mut tracker);
-    tracker.save(&path).unwrap_or_else(|error| cli::warn(error.to_string()));
-    values
+/// The problems of one Zabbix host, and their file.
+struct State {
+    path: PathBuf,
+    tracker: Tracker,
+}
+
+impl State {
+    /// The state is only a cache, so a damaged or old one starts again.
+    fn load(name: &str, connection: Connection) -> (Self, Counter) {
+        let path = Path::new(RATES_DIR).join(name);
+        let earlier = Tracker::read_recent(&path);
+        let has_earlier = earlier.is_some();
+        let tracker = earlier.unwrap_or_default();
+
+        // This also keeps the open problems recent while no run counts.
+        let is_writable = tracker.save(&path).is_ok();
+        let counter = if connection == Connection::Lost {
+            Counter::Neither
+        } else if has_earlier && is_writable {
+            Counter::Host
+        } else {
+            Counter::Zabbix
+        };
+        (Self { path, tracker }, counter)
+    }
+
+    fn save(&self) {
+        self.tracker.save(&self.path).unwrap_or_else(|error| cli::warn(error.to_string()));
+    }
 }
 
 /// Whether warnings are raised now. The error is the name of an unknown zone.
@@ -140,10 +187,7 @@ pub(super) fn is_working_time(platform: &Platform) -> std::result::Result<bool, 
 /// The first control plane whose API port is open reports for the cluster; if none is, each does. Two reporters send the
 /// same IDs, and so raise one problem.
 fn reports_for_cluster(platform: &Platform, host: &Host) -> bool {
-    let is_open = |address| {
-        TcpStream::connect_timeout(&SocketAddr::new(address, platform.network.api_port), CONNECT_TIMEOUT)
-            .is_ok()
-    };
+    let is_open = |address| connection::is_open((address, platform.network.api_port));
     host.has_role(Role::ControlPlane)
         && platform
             .control_planes()
@@ -199,13 +243,15 @@ fn summaries(host: &Host, own: &[Report], cluster: &[Report]) -> Vec<Value> {
     std::iter::once(discovery).chain(values).collect()
 }
 
-/// Fails unless Zabbix accepts the lists. A problem whose item does not exist yet is sent again by the next run.
-fn send(values: &[Value], server: &str, psk_identity: &str) -> Result<()> {
+fn send(values: &[Value], server: &str, psk_identity: &str) -> Result<Delivery> {
     let options = ["--psk-identity", psk_identity, "--psk", "file:/etc/bareplane/agents/zabbix.psk"];
-    let context = format!("sending to {server}");
     // Zabbix 7 reloads its configuration every ten seconds.
-    let delivery =
-        zabbix::send(server, &options, Duration::from_secs(15), values).map_err(Error::retryable)?;
+    zabbix::send(server, &options, Duration::from_secs(15), values).map_err(Error::retryable)
+}
+
+/// Fails unless Zabbix has accepted the lists. A problem whose item does not exist yet is sent again by the next run.
+fn require_lists(delivery: &Delivery, server: &str) -> Result<()> {
+    let context = format!("sending to {server}");
     delivery.refused.iter().find(|item| item["key"] == problems::LIST_KEY).map_or(Ok(()), |item| {
         let reason = format!("it accepts no values for the host {}", item["host"]);
         Err(Error::unavailable(context, reason)

@@ -132,7 +132,10 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
         }
         let next = survey.ssh(host, "journalctl -u bareplane-checks -n 20");
         match (survey.age(host, "sent"), survey.age(host, "monitoring")) {
-            (Some(age), _) if age <= MAX_AGE => reporting += 1,
+            (Some(age), _) if age <= MAX_AGE => {
+                reporting += 1;
+                judge_heartbeat(survey, host, &mut report);
+            }
             (_, Some(age)) if age <= MAX_AGE => {
                 _ = report.add(
                     Status::Warn,
@@ -164,12 +167,26 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     ))
 }
 
-/// Warns if Zabbix has no recipient of a problem.
+/// Warns of a control plane that could not notice a Zabbix which takes values but sends nothing.
+fn judge_heartbeat(survey: &Survey, host: &str, report: &mut Report) {
+    let has_notify =
+        survey.platform.monitoring.as_ref().is_some_and(|monitoring| monitoring.notify.is_some());
+    let is_control_plane = survey.platform.control_planes().any(|plane| plane.name == host);
+    let is_new = survey.age(host, "monitoring").is_none_or(|age| age <= MAX_AGE);
+
+    if has_notify && is_control_plane && !is_new && survey.age(host, "heartbeat").is_none() {
+        let why = "it has never read the heartbeat; it must reach endpoints.zabbix.api";
+        let next = survey.args.remote.flow_line("cluster-up apply --part monitoring");
+        report.add(Status::Warn, "heartbeat", host, why, &next);
+    }
+}
+
+/// Fails if Zabbix has no recipient of a problem, and warns of other differences from the document.
 fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
     let next = survey.args.remote.flow_line("cluster-up apply --part monitoring --test-alarm");
     if probe.has_result() {
         let soften = |finding: Finding| match finding.status {
-            Status::Fail => Finding { status: Status::Warn, ..finding },
+            Status::Fail if finding.check != "recipients" => Finding { status: Status::Warn, ..finding },
             _ => finding,
         };
         let (silences, findings) = probe

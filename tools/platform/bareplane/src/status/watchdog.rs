@@ -4,15 +4,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cli::{Context, Result};
+use cli::{Context, Error, Result};
+use jiff::Timestamp;
 use platform::alerting::{Labels, WebhookFields, WebhookFormat};
 use platform::{Mail, Platform};
 use serde_json::json;
 
-use super::curl;
 use super::heartbeat::Outage;
 use super::http::Endpoint;
 use super::monitor::STATE_DIR;
+use super::{connection, curl};
 
 /// Has the start of an outage. A full disk does not affect /run.
 const OUTAGE_DIR: &str = "/run/bareplane-zabbix-outage";
@@ -52,6 +53,11 @@ impl Channel<'_> {
     fn has_open_problem(self) -> bool {
         self.markers().iter().any(|marker| marker.exists())
     }
+
+    /// Alertmanager stores no alerts, so its clients repeat them.
+    fn needs_repeats(self) -> bool {
+        matches!(self, Self::Webhook(Some(WebhookFormat::Alertmanager)))
+    }
 }
 
 struct Message<'a> {
@@ -59,6 +65,7 @@ struct Message<'a> {
     status: &'a str,
     title: &'a str,
     body: &'a str,
+    started_at: Timestamp,
 }
 
 pub(super) struct Watchdog<'a> {
@@ -67,8 +74,21 @@ pub(super) struct Watchdog<'a> {
 }
 
 impl Watchdog<'_> {
+    /// Whether a channel has been told of an outage, and not yet of its end.
+    pub(super) fn has_open_problem(&self) -> bool {
+        self.channels().any(Channel::has_open_problem)
+    }
+
     /// Notes a failed run. A channel that cannot be reached is tried again by the next.
-    pub(super) fn report_outage(&self, outage: &Outage, is_reporter: bool) -> Result<()> {
+    ///
+    /// If it was this host that was cut off, the channel and Zabbix return together. So `has_returned` is called once the
+    /// channel's server accepts connections, and can hold the message back.
+    pub(super) fn report_outage(
+        &self,
+        outage: &Outage,
+        is_reporter: bool,
+        has_returned: impl Fn() -> bool,
+    ) -> Result<()> {
         let (start, context) = (Path::new(OUTAGE_DIR).join("start"), format!("writing {OUTAGE_DIR}"));
         fs::create_dir_all(&start).context(&context)?;
         let started_at = fs::metadata(&start).and_then(|file| file.modified()).context(&context)?;
@@ -82,9 +102,14 @@ impl Watchdog<'_> {
             self.host,
             outage.reason()
         );
+        let started_at = Timestamp::try_from(started_at).unwrap_or_default().min(Timestamp::now());
         self.for_each_channel(|channel| {
-            if !channel.has_open_problem() {
-                self.send(channel, &Message { status: "Problem", title: TITLE, body: &body })?;
+            if !channel.has_open_problem() || channel.needs_repeats() {
+                self.require_server(channel)?;
+                if has_returned() {
+                    return Ok(());
+                }
+                self.send(channel, &Message { status: "Problem", title: TITLE, body: &body, started_at })?;
             }
             for marker in channel.markers().iter().filter(|marker| !marker.exists()) {
                 files::replace(marker, b"", &files::Attributes::mode(0o644))
@@ -104,7 +129,7 @@ impl Watchdog<'_> {
             }
             let body =
                 "Zabbix processes the checks again. A failure that began and ended meanwhile is not reported.";
-            self.send(channel, &Message { status: "Resolved", title: TITLE, body })?;
+            self.send(channel, &Message { status: "Resolved", title: TITLE, body, started_at: Timestamp::now() })?;
             channel
                 .markers()
                 .iter()
@@ -119,29 +144,47 @@ impl Watchdog<'_> {
             "This message has not passed through Zabbix.",
         );
         self.for_each_channel(|channel| {
-            ["Problem", "Resolved"]
-                .into_iter()
-                .try_for_each(|status| self.send(channel, &Message { status, title, body }))
+            ["Problem", "Resolved"].into_iter().try_for_each(|status| {
+                self.send(channel, &Message { status, title, body, started_at: Timestamp::now() })
+            })
         })
+    }
+
+    fn channels(&self) -> impl Iterator<Item = Channel<'_>> {
+        let notify = self.platform.monitoring.as_ref().and_then(|monitoring| monitoring.notify.as_ref());
+        let mail = notify.and_then(|notify| notify.mail.as_ref()).map(Channel::Mail);
+        let webhook = notify
+            .filter(|notify| notify.webhook.is_some())
+            .map(|notify| Channel::Webhook(notify.webhook_format));
+        mail.into_iter().chain(webhook)
     }
 
     /// One channel's failure does not stop the other.
     fn for_each_channel(&self, action: impl Fn(Channel) -> Result<()>) -> Result<()> {
-        let Some(notify) =
-            self.platform.monitoring.as_ref().and_then(|monitoring| monitoring.notify.as_ref())
-        else {
-            return Ok(());
+        let results: Vec<_> = self.channels().map(action).collect();
+        results.into_iter().collect()
+    }
+
+    fn webhook(&self) -> Result<Endpoint> {
+        Endpoint::new(self.platform, &read_secret(WEBHOOK)?, CA_FILE, WEBHOOK_TIMEOUT)
+    }
+
+    /// Fails unless the channel's server accepts a connection.
+    fn require_server(&self, channel: Channel) -> Result<()> {
+        let context = format!("sending by {}", channel.name());
+        let server = match channel {
+            Channel::Mail(mail) => mail.server.parse::<values::Address>().invalid(&context)?,
+            Channel::Webhook(_) => self.webhook()?.first_hop()?,
         };
-        let channels = [
-            notify.mail.as_ref().map(Channel::Mail),
-            notify.webhook.as_ref().map(|_| Channel::Webhook(notify.webhook_format)),
-        ];
-        let [mail, webhook] = channels.map(|channel| channel.map_or(Ok(()), &action));
-        mail.and(webhook)
+
+        if connection::is_open((server.host, server.port)) {
+            return Ok(());
+        }
+        Err(Error::unavailable(context, "its server accepts no connection"))
     }
 
     fn send(&self, channel: Channel, message: &Message) -> Result<()> {
-        let Message { status, title, body } = *message;
+        let Message { status, title, body, started_at } = *message;
         let (host, now) = (&self.platform.zabbix_cluster_host(), jiff::Timestamp::now());
         let subject = &format!("{status}: {title} [{host}]");
         let context = format!("sending by {}", channel.name());
@@ -182,7 +225,7 @@ impl Watchdog<'_> {
                         namespace: "",
                         object: "zabbix",
                     },
-                    starts_at: &format!("{now:.3}"),
+                    starts_at: &format!("{started_at:.3}"),
                     ends_at: &format!(
                         "{:.3}",
                         now + Duration::from_hours(if is_resolved { 0 } else { 365 * 24 })
@@ -195,8 +238,8 @@ impl Watchdog<'_> {
                 };
                 let own = || json!({"text": text, "subject": subject, "body": body, "host": host, "id": id, "status": status.to_uppercase(), "severity": "High"});
                 let json = format.map_or_else(own, |format| format.body(fields, is_resolved)).to_string();
-                let webhook = Endpoint::new(self.platform, &read_secret(WEBHOOK)?, CA_FILE, WEBHOOK_TIMEOUT)?;
-                let response = webhook.post(json, None).and_then(http_client::Response::error_for_status);
+                let response =
+                    self.webhook()?.post(json, None).and_then(http_client::Response::error_for_status);
                 response.map(drop).unavailable(context)
             }
         }

@@ -10,6 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use super::Prober;
 use super::commands::AGENTS_DIR;
 use crate::status::facts::{Disk, FileAge, Firewall, OperationState, Sample, SilentNode, Unit};
+use crate::status::heartbeat::MESSAGES_MARKER;
 use crate::status::monitor::STATE_DIR;
 use crate::status::probes::Probe;
 
@@ -102,6 +103,7 @@ pub(super) fn ages(prober: &Prober) -> Probe {
         ("backup", entries(backups).filter(|path| has_extension(path, "tar")).filter_map(age).min()),
         ("ca", age("/etc/kubernetes/pki/ca.crt")),
         ("sent", age(format!("{STATE_DIR}/sent"))),
+        ("heartbeat", age(format!("{STATE_DIR}/{MESSAGES_MARKER}"))),
         ("monitoring", age(format!("{AGENTS_DIR}/zabbix.psk"))),
         ("readings", age(format!("{STATE_DIR}/readings"))),
         ("offsite", age(format!("{backups}/.offsite"))),

@@ -8,28 +8,36 @@ mod groups;
 mod problem;
 #[cfg(test)]
 mod tests;
-mod tracker;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_records::alarms::{COMPONENT, Effects, NODE_READY, Origin};
+use cluster_records::alarms::{Effects, Origin};
 use serde_json::{Value, json};
 
-use self::groups::{Cause, Group};
 use self::problem::Problem;
-pub(super) use self::tracker::Tracker;
 use super::operation::Operation;
 use super::render::worst_first;
 use super::report::Report;
+use super::tracker::{Hold, Tracker};
 use super::zabbix::{self, Notice, ProblemItems};
 
 pub(super) const LIST_KEY: &str = "bareplane.open";
 /// Zabbix cuts a text at 65,535 bytes. The open alarms come first, and then the worst problems.
 const MAX_LISTED: usize = 4000;
-const MAX_RAISED: usize = 50;
+
+/// The side that counts the runs for which a problem has lasted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Counter {
+    Host,
+    /// The host has no state of an earlier run, or cannot save one, and Zabbix may have the problems open already.
+    Zabbix,
+    /// The host may have been cut off during its checks, so this run raises nothing.
+    Neither,
+}
 
 /// What decides, beside the findings, whether a person is called.
 pub(super) struct Situation<'a> {
+    pub(super) counter: Counter,
     pub(super) operation: &'a Operation,
     pub(super) is_working_time: bool,
 }
@@ -44,11 +52,9 @@ fn period(runs: u8) -> (u8, &'static str) {
 
 /// `stranded` are the workloads that a node has taken with it.
 fn notice(problem: &Problem, stranded: &[&Problem]) -> Notice {
-    let is_own = |workload: &&&Problem| {
-        problem.rule == NODE_READY && workload.origin() == Some(Origin::DeadNode(&problem.object))
-    };
-    let down: Vec<_> =
-        stranded.iter().filter(is_own).copied().filter(|workload| workload.finding.is_failing()).collect();
+    let is_down_with_it =
+        |workload: &&Problem| workload.is_stranded_on(problem) && workload.finding.is_failing();
+    let down: Vec<_> = stranded.iter().copied().filter(is_down_with_it).collect();
     let impact = if down.is_empty() { String::new() } else { format!("{}: ", groups::impact(&down, true)) };
     Notice {
         id: problem.id(),
@@ -56,7 +62,7 @@ fn notice(problem: &Problem, stranded: &[&Problem]) -> Notice {
         text: problem.text() + &groups::listing(&down),
         area: problem.rule.area.unwrap_or(problem.area),
         check: problem.finding.check.clone(),
-        object: problem.object.clone(),
+        object: problem.object(),
         namespace: problem.namespace().unwrap_or_default().to_owned(),
         is_urgent: problem.is_urgent(),
         delay: period(problem.runs().unwrap_or(1)),
@@ -76,70 +82,130 @@ fn collect(reports: &[Report]) -> Vec<Problem<'_>> {
     problems.sort_by_key(|problem| {
         (problem.is_young(), !problem.is_urgent(), problem.area != "urls", problem.namespace().is_some())
     });
+
+    // A workload's own finding may rank before that of its worst pod, which has the kind.
+    let mut kinds = BTreeMap::new();
+    for problem in problems.iter().filter(|problem| !problem.is_count_of_pods()) {
+        kinds.entry(problem.id_at(false)).or_insert_with(|| problem.kind.clone());
+    }
+
     let mut identities = BTreeSet::new();
     problems.retain(|problem| identities.insert(problem.id_at(false)));
+    for problem in &mut problems {
+        if let Some(kind) = kinds.remove(&problem.id_at(false)) {
+            problem.kind = kind;
+        }
+    }
     problems
 }
 
-/// Returns the alarms that are due, and the IDs of the groups that are not yet.
-fn decide(problems: &[Problem], situation: &Situation, tracker: &mut Tracker) -> (Vec<Notice>, Vec<String>) {
-    let causes: Vec<_> = problems
-        .iter()
-        .filter(|problem| problem.rule.effects != Effects::Nothing || problem.namespace().is_none())
-        .collect();
-    let is_stranded = |problem: &&Problem| {
-        causes
-            .iter()
-            .any(|node| node.rule == NODE_READY && problem.origin() == Some(Origin::DeadNode(&node.object)))
-    };
-    let (stranded, others): (Vec<_>, Vec<_>) = problems.iter().partition(is_stranded);
-    let is_explained = |problem: &Problem| {
-        problem.is_planned(situation.operation) || causes.iter().any(|cause| problem.is_effect_of(cause))
-    };
-    let is_held_critical = |problem: &Problem| {
-        problem.rule.is_recurring && !problem.is_urgent() && tracker.is_raised(&problem.id_at(true))
-    };
-    let (young, mut single): (Vec<_>, Vec<_>) = others
-        .into_iter()
-        .filter(|problem| !is_explained(problem) && !is_held_critical(problem))
-        .partition(|problem| problem.is_young());
-    single.iter().for_each(|problem| {
+/// The problems that are neither planned nor explained by another, by their part in an alarm.
+#[derive(Default)]
+struct Candidates<'a> {
+    /// Those that raise an alarm once they have lasted.
+    own: Vec<&'a Problem<'a>>,
+    /// Those that may still be an ordinary start.
+    young: Vec<&'a Problem<'a>>,
+    /// The workloads that the alarm of their node names.
+    stranded: Vec<&'a Problem<'a>>,
+}
+
+fn select<'a>(problems: &'a [Problem<'a>], operation: &Operation, tracker: &Tracker) -> Candidates<'a> {
+    let may_explain =
+        |problem: &&Problem| problem.rule.effects != Effects::Nothing || problem.namespace().is_none();
+    let causes: Vec<_> = problems.iter().filter(may_explain).collect();
+
+    let mut candidates = Candidates::default();
+    for problem in problems {
+        if causes.iter().any(|node| problem.is_stranded_on(node)) {
+            candidates.stranded.push(problem);
+            continue;
+        }
+
+        let is_explained =
+            problem.is_planned(operation) || causes.iter().any(|cause| problem.is_effect_of(cause));
+        let is_held_critical =
+            problem.rule.is_recurring && !problem.is_urgent() && tracker.is_raised(&problem.id_at(true));
+        if is_explained || is_held_critical {
+            continue;
+        }
+
+        if problem.is_young() {
+            candidates.young.push(problem);
+        } else {
+            candidates.own.push(problem);
+        }
+    }
+    candidates
+}
+
+/// Records a sighting of each problem, with what must be read before it can end.
+fn count(problems: &[&Problem], tracker: &mut Tracker) {
+    for problem in problems {
         let entry = tracker.entry(&problem.id());
         entry.see();
         problem.rule.area.unwrap_or(problem.area).clone_into(&mut entry.area);
-        entry.kubelet =
-            if let Some(Origin::Kubelet(node)) = problem.origin() { Some(node.to_owned()) } else { None };
-    });
-    let mut groups = groups::form(&mut single, &young, tracker);
-    // The open ones keep their places, except that a failure goes before any warning.
-    single.sort_by_key(|problem| {
-        (!problem.is_urgent(), problem.namespace().is_some() && !tracker.is_raised(&problem.id()))
-    });
-    let overflow = single.split_off(single.len().min(MAX_RAISED));
-    for is_urgent in [true, false] {
-        let members: Vec<_> =
-            overflow.iter().filter(|problem| problem.is_urgent() == is_urgent).copied().collect();
-        groups.extend((!members.is_empty()).then_some(Group { cause: Cause::Overflow, is_urgent, members }));
+        entry.kubelet = match problem.origin() {
+            Some(Origin::Kubelet(node)) => Some(node.to_owned()),
+            _ => None,
+        };
     }
-    let of_groups: Vec<_> = groups.iter().map(|group| group.notice(tracker)).collect();
-    let group_ids = groups.iter().flat_map(|group| group.ids(tracker)).collect();
-    let mut notices: Vec<_> =
-        single.iter().map(|problem| notice(problem, &stranded)).chain(of_groups).collect();
-    let is_kept = tracker.is_kept;
-    notices.retain_mut(|notice| {
+}
+
+/// Returns the alarms that are open or due.
+fn raise(notices: Vec<Notice>, situation: &Situation, tracker: &mut Tracker) -> Vec<Notice> {
+    let mut raised = Vec::new();
+    for mut notice in notices {
         let entry = tracker.entry(&notice.id);
         entry.see();
         notice.area.clone_into(&mut entry.area);
-        let is_due = entry.is_raised
-            || (!is_kept || entry.has_lasted(notice.delay.0))
-                && (notice.is_urgent || situation.is_working_time);
-        if is_due && is_kept {
+
+        let has_lasted = match situation.counter {
+            Counter::Host => entry.has_lasted(notice.delay.0),
+            Counter::Zabbix => true,
+            Counter::Neither => false,
+        };
+        let is_due = has_lasted && (notice.is_urgent || situation.is_working_time);
+        if !is_due && !entry.is_raised {
+            continue;
+        }
+
+        if situation.counter != Counter::Zabbix {
             entry.raise();
             notice.delay = period(1);
         }
-        is_due
-    });
-    (notices, group_ids)
+        raised.push(notice);
+    }
+    raised
+}
+
+/// Returns the alarms that are due, and the IDs of all groups.
+fn decide(problems: &[Problem], situation: &Situation, tracker: &mut Tracker) -> (Vec<Notice>, Vec<String>) {
+    let Candidates { mut own, young, stranded } = select(problems, situation.operation, tracker);
+    count(&own, tracker);
+
+    let mut groups = groups::form(&mut own, &young, tracker);
+    groups.extend(groups::form_overflow(&mut own, tracker));
+    let group_ids = groups.iter().flat_map(|group| group.ids(tracker)).collect();
+
+    let mut notices: Vec<_> = own.iter().map(|problem| notice(problem, &stranded)).collect();
+    notices.extend(groups.iter().map(|group| group.notice(tracker)));
+    (raise(notices, situation, tracker), group_ids)
+}
+
+/// Returns the IDs that a problem keeps open. A warning does not end by getting worse, nor a failure by looking like a new
+/// start.
+fn open_ids(problem: &Problem) -> Vec<String> {
+    let is_still_urgent = problem.is_urgent()
+        || problem.rule.is_recurring
+        || problem.is_young() && problem.finding.is_failing();
+    if is_still_urgent { vec![problem.id_at(true), problem.id_at(false)] } else { vec![problem.id_at(false)] }
+}
+
+fn unchecked_areas(reports: &[Report]) -> BTreeSet<&'static str> {
+    let is_unchecked =
+        |report: &&Report| report.findings.iter().any(|finding| finding.check.ends_with("-not-checked"));
+    reports.iter().filter(is_unchecked).map(|report| report.area).collect()
 }
 
 /// Returns the discovery, the list and the alarms' values for a Zabbix host.
@@ -152,33 +218,21 @@ pub(super) fn values(
     tracker.begin_run();
     let problems = collect(reports);
     let (notices, mut present) = decide(&problems, situation, tracker);
-    for problem in &problems {
-        // A warning does not end by getting worse, nor a failure by looking like a new start.
-        let is_still_urgent = problem.is_urgent()
-            || problem.rule.is_recurring
-            || problem.is_young() && problem.finding.is_failing();
-        present
-            .extend(is_still_urgent.then(|| problem.id_at(true)).into_iter().chain([problem.id_at(false)]));
-    }
-    let is_unchecked =
-        |report: &&Report| report.findings.iter().any(|finding| finding.check.ends_with("-not-checked"));
-    let unchecked_areas: BTreeSet<_> =
-        reports.iter().filter(is_unchecked).map(|report| report.area).collect();
-    let is_silent = |problem: &&Problem| {
-        problem.rule == NODE_READY
-            || problem.rule == COMPONENT && problem.finding.target.starts_with("kubelet ")
-    };
-    let silent_kubelets: BTreeSet<_> =
-        problems.iter().filter(is_silent).map(|problem| &problem.object).collect();
-    let is_present: BTreeSet<_> = present.iter().collect();
-    tracker.entries.retain(|id, entry| {
+    present.extend(problems.iter().flat_map(open_ids));
+
+    let unchecked_areas = unchecked_areas(reports);
+    let silent_kubelets: BTreeSet<_> = problems.iter().filter_map(Problem::silent_kubelet).collect();
+    let present_ids: BTreeSet<_> = present.iter().map(String::as_str).collect();
+    tracker.end_run(Hold::SomeRuns, |id, entry| {
         let is_unread = unchecked_areas.contains(&*entry.area)
-            || entry.kubelet.as_ref().is_some_and(|node| silent_kubelets.contains(node));
-        is_present.contains(id) || is_unread && entry.is_raised || entry.miss()
+            || entry.kubelet.as_deref().is_some_and(|node| silent_kubelets.contains(node));
+        present_ids.contains(id) || is_unread && entry.is_raised
     });
+
     let mut list: BTreeSet<_> = unchecked_areas.iter().map(|area| format!("unchecked={area}")).collect();
-    let open = tracker.entries.iter().filter(|(_, entry)| entry.is_raised).map(|(id, _)| id);
-    list.extend(open.chain(&present).take(MAX_LISTED).cloned());
+    let ids = tracker.raised().chain(present.iter().map(String::as_str));
+    list.extend(ids.take(MAX_LISTED).map(str::to_owned));
+
     let items = ProblemItems::OF_PLATFORM;
     let values = notices.iter().map(|notice| items.value(host, &notice.id, &notice.text));
     [items.discovery(host, &notices), zabbix::value(host, LIST_KEY, &json!(list).to_string())]

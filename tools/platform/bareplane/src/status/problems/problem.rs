@@ -1,9 +1,9 @@
 //! A finding as a possible alarm: its identity, its level, its texts and its causes.
 
-use cluster_records::alarms::{Alarm, Delay, Effects, Origin};
+use cluster_records::alarms::{Alarm, BACKUP, COMPONENT, Delay, Effects, NODE_READY, Origin};
+use cluster_records::subject::{Component, ObjectRef, Subject, WORKLOAD_KINDS};
 use records::{Finding, Severity, Status};
 
-use crate::status::components::KINDS;
 use crate::status::operation::Operation;
 use crate::status::render::{advice_and_command, description, is_critical};
 use crate::status::zabbix::level;
@@ -13,34 +13,68 @@ pub(super) fn id(area: &str, identity: &str, is_urgent: bool) -> String {
     format!("{:.12}", files::sha256_hex(format!("{area} {identity} {}", level(is_urgent)).as_bytes()))
 }
 
+/// The areas whose findings may be about the cluster's objects and components. All others have only names.
+const CLUSTER_AREAS: [&str; 4] = ["rollouts", "nodes", "etcd", "balancers"];
+
 pub(super) struct Problem<'a> {
     pub(super) area: &'static str,
     pub(super) finding: &'a Finding,
     pub(super) rule: Alarm,
-    /// What it is about: a host, a URL, or `NAMESPACE/KIND/NAME`.
-    pub(super) object: String,
+    pub(super) subject: Subject<'a>,
+    /// The check that has found it, with its cause if that is known. Only problems of one kind share an alarm.
+    pub(super) kind: String,
     /// What stays the same while figures change.
     identity: String,
 }
 
+fn origin(finding: &Finding) -> Option<Origin<'_>> {
+    Origin::parse(finding.reference.as_ref()?)
+}
+
+fn kind(finding: &Finding) -> String {
+    let check = &finding.check;
+    match origin(finding) {
+        Some(Origin::DeadNode(cause) | Origin::Registry(cause) | Origin::Reason(cause)) => {
+            format!("{check}, {cause}")
+        }
+        Some(Origin::Kubelet(_)) | None => check.clone(),
+    }
+}
+
+/// The IDs of open problems follow from these texts, so they must not change.
+fn identity(area: &str, subject: Subject, finding: &Finding) -> String {
+    let check = &finding.check;
+    match (area, subject) {
+        ("rollouts", Subject::Object(ObjectRef { namespace: None, kind, name })) => {
+            format!("{kind}/{check}/{name}")
+        }
+        // A workload and its pods are one problem, and so are the certificates of a host.
+        ("rollouts", _) => subject.to_string(),
+        ("certificates", _) => check.clone(),
+        _ if check == BACKUP.check => check.clone(),
+        _ => format!("{check} {subject} {}", finding.file.as_deref().unwrap_or_default()),
+    }
+}
+
 impl<'a> Problem<'a> {
     pub(super) fn new(area: &'static str, finding: &'a Finding) -> Self {
-        let Finding { check, target, file, .. } = finding;
-        let (object, identity) = match (area, target.split('/').collect::<Vec<_>>().as_slice()) {
-            // A workload and its pods are one problem, and so are the certificates of a host.
-            ("rollouts", [namespace, name]) => {
-                let identity = format!("{namespace}/{check}/{name}");
-                (if KINDS.contains(&check.as_str()) { identity.clone() } else { target.clone() }, identity)
-            }
-            ("rollouts", _) => (target.clone(), target.clone()),
-            ("certificates", _) => (target.clone(), check.clone()),
-            _ if check == "backup" => (target.clone(), check.clone()),
-            _ => (
-                target.rsplit(" on ").next().unwrap_or_default().to_owned(),
-                format!("{check} {target} {}", file.as_deref().unwrap_or_default()),
-            ),
+        let subject = if CLUSTER_AREAS.contains(&area) {
+            Subject::decode(&finding.check, &finding.target)
+        } else {
+            Subject::Named(&finding.target)
         };
-        Self { area, finding, rule: Alarm::of(check), object, identity }
+        let identity = identity(area, subject, finding);
+        Self { area, finding, rule: Alarm::of(&finding.check), subject, kind: kind(finding), identity }
+    }
+
+    /// Returns the value of its tag `object`: a host, a URL, or `NAMESPACE/KIND/NAME`.
+    pub(super) fn object(&self) -> String {
+        self.subject.host().map_or_else(|| self.subject.to_string(), str::to_owned)
+    }
+
+    /// Whether it only counts a workload's pods. The finding of its worst pod, if there is one, says what is wrong.
+    pub(super) fn is_count_of_pods(&self) -> bool {
+        WORKLOAD_KINDS.contains(&self.finding.check.as_str())
     }
 
     pub(super) fn id_at(&self, is_urgent: bool) -> String {
@@ -51,15 +85,29 @@ impl<'a> Problem<'a> {
         self.id_at(self.is_urgent())
     }
 
-    pub(super) fn namespace(&self) -> Option<&str> {
-        match self.object.split('/').collect::<Vec<_>>()[..] {
-            [namespace, _, _] if self.area == "rollouts" => Some(namespace),
-            _ => None,
-        }
+    pub(super) fn namespace(&self) -> Option<&'a str> {
+        if self.area == "rollouts" { self.subject.namespace() } else { None }
     }
 
     pub(super) fn origin(&self) -> Option<Origin<'a>> {
-        Origin::parse(self.finding.reference.as_ref()?)
+        origin(self.finding)
+    }
+
+    /// Whether this workload's pods are on the node of that problem, which is not ready.
+    pub(super) fn is_stranded_on(&self, node: &Self) -> bool {
+        node.rule == NODE_READY
+            && node.subject.host().is_some_and(|host| self.origin() == Some(Origin::DeadNode(host)))
+    }
+
+    /// Returns the node whose kubelet gives no metrics, if that is the problem.
+    pub(super) fn silent_kubelet(&self) -> Option<&'a str> {
+        match self.subject {
+            Subject::Named(node) if self.rule == NODE_READY => Some(node),
+            Subject::Component { component: Component::Kubelet, host } if self.rule == COMPONENT => {
+                Some(host)
+            }
+            _ => None,
+        }
     }
 
     /// Whether it may still be an ordinary start or rollout. It keeps an alarm open, but raises none.
@@ -116,7 +164,8 @@ impl<'a> Problem<'a> {
     }
 
     pub(super) fn is_effect_of(&self, cause: &Self) -> bool {
-        let (check, is_same_host) = (&self.finding.check, self.object == cause.finding.target);
+        let check = &self.finding.check;
+        let is_same_host = self.subject.host().map(Subject::Named) == Some(cause.subject);
         if *check == cause.finding.check || !cause.finding.is_failing() {
             return false;
         }
@@ -138,6 +187,6 @@ impl<'a> Problem<'a> {
     /// During an operation only the failures of other hosts, and those that users notice, call a person.
     pub(super) fn is_planned(&self, operation: &Operation) -> bool {
         let Operation::Running(hosts) = operation else { return false };
-        !self.is_urgent() || self.area == "rollouts" || hosts.contains(&self.object)
+        !self.is_urgent() || self.area == "rollouts" || hosts.contains(&self.object())
     }
 }

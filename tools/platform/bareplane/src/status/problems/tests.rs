@@ -1,5 +1,4 @@
-use std::collections::BTreeMap;
-
+use cluster_records::subject::{Component, ObjectRef, Subject};
 use records::{Severity, Status};
 
 use super::*;
@@ -19,7 +18,7 @@ struct History {
 
 impl History {
     fn new() -> Self {
-        Self { tracker: Tracker { is_kept: true, ..Tracker::default() }, ..Self::default() }
+        Self::default()
     }
 
     /// Repeats a run, and returns its messages. Each finding is `AREA CHECK TARGET`, perhaps with `warn`, `young` or a reference.
@@ -48,7 +47,7 @@ impl History {
             let values = values(
                 "h",
                 &reports,
-                &Situation { operation, is_working_time: !self.is_night },
+                &Situation { counter: Counter::Host, operation, is_working_time: !self.is_night },
                 &mut self.tracker,
             );
             let [discovery, list] = [0, 1].map(|index| values[index]["value"].as_str().unwrap());
@@ -75,6 +74,25 @@ fn workloads(range: std::ops::Range<usize>, namespaces: usize, suffix: &str) -> 
     range
         .map(|number| format!("rollouts deployment team-{}/app-{number}{suffix}", number % namespaces))
         .collect()
+}
+
+#[test]
+fn each_form_of_a_target_has_its_subject() {
+    let object = |namespace, kind, name| Subject::Object(ObjectRef { namespace, kind, name });
+    let on_host = |component, host| Subject::Component { component, host };
+    for (target, subject) in [
+        ("shop/pvc/data", object(Some("shop"), "pvc", "data")),
+        ("pv/data", object(None, "pv", "data")),
+        ("kubelet on w1", on_host(Component::Kubelet, "w1")),
+        ("haproxy api/cp1 on lb1", on_host(Component::Haproxy { proxy: Some("api/cp1") }, "lb1")),
+        ("kube-scheduler on cp1", on_host(Component::Pod("kube-scheduler"), "cp1")),
+        ("https://shop.lan", Subject::Named("https://shop.lan")),
+        ("w1", Subject::Named("w1")),
+    ] {
+        assert_eq!(Subject::decode("any", target), subject);
+        assert_eq!(subject.to_string(), target);
+    }
+    assert_eq!(Subject::decode("deployment", "shop/api"), object(Some("shop"), "deployment", "api"));
 }
 
 #[test]
@@ -163,8 +181,95 @@ fn one_cause_sends_one_message_and_another_when_it_reaches_a_hundred() {
 #[test]
 fn a_group_that_is_never_repaired_hides_no_later_failure() {
     let mut history = History::new();
-    assert_eq!(history.run(30, &workloads(0..5, 1, "")), ["5 workloads are down in the namespace team-0"]);
+    assert_eq!(
+        history.run(30, &workloads(0..5, 1, "")),
+        ["5 workloads are down in the namespace team-0 (deployment)"]
+    );
     assert_eq!(history.run(2, &workloads(0..6, 1, "")), ["team-0/app-5 has ($SECRET)"]);
+}
+
+fn pods(count: usize, check: &str, suffix: &str) -> Vec<String> {
+    (0..count).map(|number| format!("rollouts {check} batch/pod/{check}-{number}{suffix}")).collect()
+}
+
+#[test]
+fn a_group_hides_no_problem_of_another_kind() {
+    for count in [5, 30] {
+        let mut history = History::new();
+        let failed = pods(count, "pod-failed", " warn");
+        let volume = ["rollouts volume-full batch/pvc/data warn kubelet/w1".to_owned()];
+        let messages = history.run(12, &[&failed[..], &volume].concat());
+        assert!(
+            messages.len() == 2
+                && messages[0].starts_with("batch/pvc/data")
+                && messages[1].ends_with("(pod-failed)"),
+            "{messages:?}"
+        );
+
+        // The group still takes further pods, but nothing else.
+        let later =
+            [pods(count + 1, "pod-failed", " warn"), volume.into(), pods(1, "crash-loop", " warn")].concat();
+        assert_eq!(history.run(2, &later), ["batch/pod/crash-loop-0 has ($SECRET)"]);
+    }
+}
+
+#[test]
+fn a_group_hides_no_problem_of_another_cause() {
+    let mut findings = pods(30, "pod-ready", " reason/Unschedulable");
+    findings.extend(
+        ["web registry/r.lan", "api reason/CreateContainerConfigError", "db"]
+            .map(|rest| format!("rollouts pod-ready batch/deployment/{rest}")),
+    );
+
+    let messages = History::new().run(2, &findings);
+    let subjects: Vec<_> = messages.iter().filter_map(|message| message.split(' ').next()).collect();
+    assert_eq!(subjects, ["batch/deployment/web", "batch/deployment/api", "batch/deployment/db", "30"]);
+}
+
+#[test]
+fn a_member_whose_symptom_changes_stays_in_its_group() {
+    let with = |check: &str| -> Vec<_> {
+        (0..5).map(|number| format!("rollouts {check} shop/deployment/app-{number}")).collect()
+    };
+
+    let mut history = History::new();
+    assert_eq!(history.run(2, &with("pod-ready")).len(), 1);
+    assert!(history.run(40, &with("crash-loop")).is_empty());
+}
+
+/// The state is that of release 0.3.0 after 14 runs with these problems.
+#[test]
+fn the_alarms_of_an_earlier_release_continue() {
+    let state = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&state, include_str!("state-of-0.3.0.json")).unwrap();
+    let mut history = History { tracker: Tracker::read(state.path()).unwrap(), ..History::new() };
+    let open: BTreeSet<_> = history.tracker.raised().map(str::to_owned).collect();
+
+    let mut findings = [
+        "nodes node-ready w2",
+        "rollouts pod-ready web/deployment/site",
+        "rollouts deployment batch/late",
+        "rollouts job-failed batch/job/j warn",
+        "rollouts volume-full db/pvc/data warn",
+    ]
+    .map(str::to_owned)
+    .to_vec();
+    findings.extend((0..25).map(|number| format!("rollouts pod-failed batch/pod/old-{number} warn")));
+    findings.extend((0..5).map(|number| format!("rollouts crash-loop shop/deployment/app-{number}")));
+
+    history.run(40, &findings);
+    assert_eq!(open.len(), 5);
+    assert_eq!(history.items, open);
+    assert!(history.open.keys().eq(&open));
+}
+
+#[test]
+fn the_limit_of_alarms_hides_no_problem_of_another_kind() {
+    let mut failures: Vec<_> = (0..70).map(|number| format!("nodes node-ready w{number}")).collect();
+    failures.push("rollouts volume-full shop/pvc/data".to_owned());
+
+    let messages = History::new().run(2, &failures);
+    assert!(messages[50].starts_with("shop/pvc/data") && messages[51].starts_with("20 more"), "{messages:?}");
 }
 
 #[test]
@@ -204,5 +309,5 @@ fn a_month_of_short_lived_pods_leaves_no_item_and_no_state() {
         });
         history.run(1, &pods);
     }
-    assert!(history.items.is_empty() && history.tracker.entries.len() <= 16);
+    assert!(history.items.is_empty() && history.tracker.len() <= 16);
 }

@@ -216,8 +216,12 @@ fn a_slow_check_keeps_the_alarms_of_its_area_open_and_pages_nobody() {
         (cluster, "tls", "certificates", None),
     ] {
         let reports = with_fault(scope, check, Fault::Slow);
-        let situation = problems::Situation { operation: &operation::Operation::None, is_working_time: true };
-        let values = problems::values("cp1", &reports, &situation, &mut problems::Tracker::default());
+        let situation = problems::Situation {
+            counter: problems::Counter::Zabbix,
+            operation: &operation::Operation::None,
+            is_working_time: true,
+        };
+        let values = problems::values("cp1", &reports, &situation, &mut tracker::Tracker::default());
         let [raised, list] = [0, 1].map(|index| values[index]["value"].as_str().unwrap());
         assert!(list.contains(&format!("unchecked={area}")), "{check}: {list}");
         let raised: Vec<serde_json::Value> = serde_json::from_str(raised).unwrap();
