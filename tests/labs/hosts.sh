@@ -134,7 +134,7 @@ host_disk() {
     printf '%s,%s %s\n' "$alias" "$ip" "$(cut -d' ' -f1,2 "$root/etc/ssh/ssh_host_ed25519_key.pub")"
   done >>"$STATE/known_hosts"
   if host_has "$name" lb; then systemctl --quiet --root="$root" enable haproxy keepalived 2>/dev/null; fi
-  if [ "$(host_field "$name" '.roles == ["lb"]')" != true ]; then
+  if [ "$(host_field "$name" '.roles | IN(["lb"], ["monitor"])')" != true ]; then
     systemctl --quiet --root="$root" enable containerd 2>/dev/null
     [ -z "${WITH_KUBERNETES:-}" ] || host_kubernetes "$name"
   fi

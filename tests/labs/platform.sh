@@ -6,7 +6,7 @@
 #   platform_save N      cuts the power, and saves the disks and the site
 #
 # Saved disks are used for a day, with the lab and the commands that made them, or while `cluster-lab pin` holds.
-# CALICO names a directory with Calico's calico.yaml, and the files of its images in node, cni and kube-controllers.
+# CALICO names a directory with Calico's calico.yaml, and the files of its images in a directory for each.
 
 uses cluster databases zabbix elastic registry packages maven argocd mail s3 seaweedfs feeds
 uses guide-steps platform/images platform/site

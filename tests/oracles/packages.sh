@@ -152,7 +152,7 @@ debian_packages() { echo "${PACKAGES%/*}/debian-packages/$(echo "$*" | tr ' ' +)
 # need_debian_packages PACKAGE…: downloads what the root tree lacks for them into a flat, unsigned repository.
 need_debian_packages() {
   local tree dir
-  dir=$(debian_packages "$@")
+  dir=${DEBIAN_PACKAGES_DIR:-$(debian_packages "$@")}
   [ ! -e "$dir/Packages" ] || return 0
   tree=$(packages_debian) && need dpkg-scanpackages=dpkg-dev && mkdir -p "$dir/partial" && quietly apt-get -q update &&
     quietly apt-get -qy install --download-only --no-install-recommends -o "Dir::State::status=$tree/var/lib/dpkg/status" \

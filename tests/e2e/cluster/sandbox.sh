@@ -1,5 +1,6 @@
 #!/bin/bash
 # scripts/sandbox comes up, the five things that it suggests work as printed, and nothing is left after `down`.
+# HA=yes and MONITOR=yes add its options.
 # Commands: bareplane, cluster-flow, ha-drill.
 # Weight: all
 # Needs: root, need_cluster_hosts
@@ -15,16 +16,17 @@ traces() {
 trap 'status=$?; "$ROOT/scripts/sandbox" down; end_test $status' EXIT
 cd "$WORK"
 
-expect 0 "$ROOT/scripts/sandbox" up ${HA:+--ha}
+expect 0 "$ROOT/scripts/sandbox" up ${HA:+--ha} ${MONITOR:+--monitor}
 record_time "the sandbox's start" $SECONDS 180
 cp "$OUT" suggestions
 settings=$(grep -o '\. /[^`]*/env' suggestions)
 mapfile -t commands < <(sed -n 's/^  \([^#]\)/\1/p' suggestions)
-[ ${#commands[@]} = 5 ] || fail "expected five suggestions"
+[ ${#commands[@]} = $((5 ${MONITOR:++ 1})) ] || fail "a suggestion is missing"
 for command in "${commands[@]}"; do
   expect 0 bash -c "$settings && $command"
   proved "$command"
 done
+[ -z "${MONITOR:-}" ] || grep -q '^=== .* Problem: .*w2' "$OUT" || fail "the mailbox lacks the alarm"
 expect 0 bash -c "$settings && kubectl get nodes -o json | jq -c '.items[].status.nodeInfo' && inventory normalise platform.yaml | jq -c .cluster"
 assert_records '("v" + .[-1].kubernetes) as $wanted | .[:-1] | all(.kubeletVersion == $wanted)'
 

@@ -45,17 +45,31 @@ push_image() {
 # push_programs REPOSITORY:TAG PROGRAM…: an image with these, and with what the directory `root` has. It runs the first.
 push_programs() { add_programs root "${@:2}" && push_image "$1" "${2##*/}" root && rm -r root; }
 
+# for_each_calico_image COMMAND: calls it with the name, the entry point and the directory of each image in $CALICO.
+for_each_calico_image() {
+  local image
+  for image in $(sed -n 's/^ *image: //p' "$CALICO/calico.yaml" | sort -u); do
+    case $image in
+      */node:*) "$1" "$image" start_runit "$CALICO/node" ;;
+      */calico:*) IMAGE_USER=10001 "$1" "$image" /usr/bin/calico "$CALICO/calico" ;;
+      */third-party-cni-plugins:*) "$1" "$image" /usr/local/bin/install-cni-plugins "$CALICO/third-party-cni-plugins" ;;
+      *) die 2 "$image is no image of Calico 3.33" ;;
+    esac
+  done
+}
+push_calico_image() { push_image "${1#*/}" "${@:2}"; }
+
 # import_programs IMAGE PROGRAM…: gives each node of a lab without a registry an image with these. It runs the first.
 import_programs() { add_programs root "${@:2}" && import_tree "$1" "/usr/bin/${2##*/}" root && rm -r root; }
 
-# import_tree IMAGE ENTRYPOINT DIR: the same for the files of a directory.
+# import_tree IMAGE ENTRYPOINT DIR: the same for the files of a directory. IMAGE_HOSTS names other hosts than the workers.
 import_tree() (
   local name
   mkdir archive && tar -cf archive/layer.tar -C "$3" . && cd archive || exit
   jq -n --arg program "$2" --arg User "${IMAGE_USER:-}" --arg digest "sha256:$(openssl sha256 -r layer.tar | cut -c1-64)" '{architecture: "amd64", os: "linux",
     rootfs: {type: "layers", diff_ids: [$digest]}, config: {Entrypoint: [$program], $User}}' >config.json
   jq -n --arg image "$1" '[{Config: "config.json", RepoTags: [$image], Layers: ["layer.tar"]}]' >manifest.json
-  for name in $(lab_hosts worker); do
+  for name in ${IMAGE_HOSTS:-$(lab_hosts worker)}; do
     tar -c manifest.json config.json layer.tar | hosts exec "$name" ctr -n k8s.io images import - >/dev/null
   done
   cd .. && rm -r archive
@@ -69,9 +83,7 @@ publish_images() (
     push_image "${words[0]#*/}" "${name%:*}" "${words[@]:1}"
   done 3< <(jq -r --arg dir "$IMAGES/archive/" '.[] | [.RepoTags[0], $dir + .Layers[]] | join(" ")' "$IMAGES/archive/manifest.json")
   if [ -n "${CALICO:-}" ]; then
-    push_image "calico/node:$CALICO_VERSION" start_runit "$CALICO/node"
-    push_image "calico/cni:$CALICO_VERSION" /opt/cni/bin/install "$CALICO/cni"
-    IMAGE_USER=999 push_image "calico/kube-controllers:$CALICO_VERSION" kube-controllers "$CALICO/kube-controllers"
+    for_each_calico_image push_calico_image
   else
     push_image pod-network:lab sh "$IMAGES"/archive/{base,busybox}.tar
   fi

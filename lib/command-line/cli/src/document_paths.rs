@@ -33,9 +33,13 @@ impl Input {
 
     /// Returns the path by which this process opens a file that the document names.
     ///
-    /// A relative path starts at the document. A file that only the working directory has is not found.
+    /// A relative path starts at the document, and `~/` at the user's home. A file that only the working directory has is not found.
     /// The path stays as it is written if that opens the same content, or if there is no such file.
     pub fn locate(&self, path: &str) -> String {
+        if let Some(in_home) = path.strip_prefix("~/") {
+            return std::env::home_dir().unwrap_or_default().join(in_home).to_string_lossy().into_owned();
+        }
+
         let Some(beside) = self.directory().map(|directory| directory.join(path)) else {
             return path.to_owned();
         };

@@ -54,7 +54,8 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let tls = keys.optional("tls", protection::decode_tls);
     let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
     let logins = keys.optional_or("logins", BTreeMap::new(), services::decode_logins);
-    let monitoring = keys.optional("monitoring", services::decode_monitoring);
+    let has_monitor = hosts.iter().any(|host| host.has_role(Role::Monitor));
+    let monitoring = keys.optional("monitoring", |f| services::decode_monitoring(f, has_monitor));
     let has_audit_log = cluster.as_ref().is_some_and(|cluster| cluster.audit.is_some());
     let logging = keys.optional("logging", |f| services::decode_logging(f, has_audit_log));
     let addons = keys.optional_or("addons", Vec::new(), |f| f.list(|f| Some(services::decode_addon(f))));
@@ -470,7 +471,7 @@ fn decode_roles(field: &Field) -> Option<Vec<Role>> {
         field.report("a role occurs twice");
     }
     if matches!(field.value(), yaml::Value::List(items) if items.is_empty()) {
-        field.report_with_hint("at least one role is required", "lb, control-plane, etcd, worker");
+        field.report_with_hint("at least one role is required", "lb, control-plane, etcd, worker, monitor");
     }
     Some(roles)
 }

@@ -14,6 +14,7 @@ mod derive;
 mod dns;
 pub mod install;
 mod model;
+pub mod monitor;
 mod node_groups;
 mod operation;
 mod protection;
@@ -118,6 +119,7 @@ fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Prob
     let mut platform = decode::decode_platform(&yaml::Field::root(&tree, &problems));
     if let Some(platform) = &mut platform {
         platform.add_addon_listeners();
+        platform.add_monitor_settings();
         check::validate(platform, &tree, &problems, check_overlaps);
     }
     yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);

@@ -579,6 +579,8 @@ pub enum Role {
     Etcd,
     /// Runs pods.
     Worker,
+    /// Runs the Zabbix server.
+    Monitor,
 }
 
 /// A baseboard management controller (BMC).
@@ -810,9 +812,10 @@ impl Role {
             Self::ControlPlane => "control-plane",
             Self::Etcd => "etcd",
             Self::Worker => "worker",
+            Self::Monitor => "monitor",
         }
     }
 
     /// All roles.
-    pub const ALL: [Self; 4] = [Self::Lb, Self::ControlPlane, Self::Etcd, Self::Worker];
+    pub const ALL: [Self; 5] = [Self::Lb, Self::ControlPlane, Self::Etcd, Self::Worker, Self::Monitor];
 }

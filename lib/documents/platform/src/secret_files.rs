@@ -6,7 +6,6 @@ use serde_json::Value;
 use crate::{Addon, Login, Platform};
 
 /// Covers every secret but `sudo_password`, which [`Platform::resolve_paths`] joins with the other paths of ssh.
-/// The paths of certificates are absolute.
 impl SecretFiles for Platform {
     fn map_paths(&mut self, locate: Locate) {
         let logins = self.logins.values_mut().chain(self.cluster.registries.values_mut());
@@ -46,6 +45,11 @@ impl SecretFiles for Login {
     fn map_paths(&mut self, locate: Locate) {
         for reference in self.password.iter_mut().chain(&mut self.token) {
             SecretRef::map_path_in(reference, locate);
+        }
+        if let Some(path) = &mut self.ca_file
+            && path.starts_with("~/")
+        {
+            *path = locate(path);
         }
     }
 }

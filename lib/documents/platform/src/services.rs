@@ -60,7 +60,9 @@ impl Login {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Monitoring {
-    /// The location of the cluster's pre-shared key, in hexadecimal: `env:NAME` or `file:PATH`.
+    /// The location of the cluster's pre-shared key, in hexadecimal: `env:NAME` or `file:PATH`. Required unless a host
+    /// has the role `monitor`.
+    #[serde(default)]
     pub psk: String,
     /// Templates that exist in Zabbix, to link to every host beside Bareplane's own.
     #[serde(default = "crate::defaults::zabbix_templates")]
@@ -122,18 +124,27 @@ classes!(Notify { AtOnce: mail, webhook, webhook_format, routing_key, routes, wo
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Mail {
-    /// The SMTP server, as `HOST:PORT`.
-    pub server: String,
+    /// The SMTP server, as `HOST:PORT`; absent for the mail exchanger of the recipients' domain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
     /// The encryption: `starttls`, `tls` or `none`.
     #[serde(default = "crate::defaults::mail_security")]
     pub security: String,
-    /// The sender's address.
+    /// The sender's address; by default `zabbix` in the domain of the first recipient.
+    #[serde(default)]
     pub from: String,
     /// The recipients' addresses.
     pub to: Vec<String>,
 }
 
 classes!(Mail { AtOnce: server, security, from, to; });
+
+impl Mail {
+    /// Returns the domain of the first recipient.
+    pub fn domain(&self) -> &str {
+        self.to.first().and_then(|address| address.split_once('@')).map_or("", |(_, domain)| domain)
+    }
+}
 
 /// Log shippers on the hosts, and their data streams and dashboards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

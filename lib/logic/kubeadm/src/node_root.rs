@@ -210,9 +210,18 @@ impl NodeRoot {
         if let Some(content) = self.overlay.get(path) {
             return Ok(content.clone());
         }
+        Ok(self.read_bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    /// Like [`Self::read_text`], for any file on the disk.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub fn read_bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {
         let path = files::resolve_in_root(&self.root, Path::new(path))?;
         match files::read(&path, MAX_FILE_BYTES) {
-            Ok(bytes) => Ok((!bytes.is_empty()).then(|| String::from_utf8_lossy(&bytes).into_owned())),
+            Ok(bytes) if bytes.is_empty() => Ok(None),
+            Ok(bytes) => Ok(Some(bytes)),
             Err(files::Error::Io { source, .. })
                 if matches!(source.kind(), ErrorKind::NotFound | ErrorKind::IsADirectory) =>
             {

@@ -19,6 +19,7 @@ pub mod rotation;
 mod ssh;
 pub mod subject;
 pub mod volumes;
+pub mod zabbix;
 
 pub use access::Access;
 pub use applied::{AppliedChange, AppliedDirectory, AppliedDocument, ChangeSummary};

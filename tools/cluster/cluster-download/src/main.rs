@@ -36,7 +36,7 @@
 //!
 //! - document: `packages.*.fingerprints`, or an add-on's `sha256`
 //! - bareplane: the fingerprints of Docker's keys, and the checksums of Calico's
-//!   manifests from 3.29.0 to 3.32.1. A mirror may have a key of its own instead
+//!   manifests from 3.29.0 to 3.33.1. A mirror may have a key of its own instead
 //! - lock: what the lock file recorded
 //! - first-use: none does. The file is accepted if it came over verified TLS, and is
 //!   recorded in the lock file. Commit that file with the document

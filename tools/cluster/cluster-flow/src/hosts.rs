@@ -39,13 +39,13 @@ impl Host {
     }
 
     /// Whether a run can do without this host.
-    pub(crate) fn is_only_worker(&self) -> bool {
-        self.entry.roles == [Role::Worker.name()]
+    pub(crate) fn is_dispensable(&self) -> bool {
+        self.entry.roles == [Role::Worker.name()] || self.has_role(Role::Monitor)
     }
 
     /// Whether a roll works on this host, or needs it for the others.
     pub(crate) fn takes_part(&self) -> bool {
-        self.is_selected || !self.is_only_worker()
+        self.is_selected || !self.is_dispensable()
     }
 
     /// Whether the node had joined when the run started.
@@ -165,6 +165,10 @@ impl Hosts {
 
     pub(crate) fn balancers(&self) -> Self {
         self.filter(|host| host.has_role(Role::Lb))
+    }
+
+    pub(crate) fn monitors(&self) -> Self {
+        self.filter(|host| host.has_role(Role::Monitor))
     }
 
     /// Returns the nodes that had joined when the run started.

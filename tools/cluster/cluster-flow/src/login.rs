@@ -124,7 +124,7 @@ impl Run {
         for host in self.inventory.selected().filter(|host| host.state.is_none()).iter() {
             let Some(result) = by_name.get(host.name()) else { continue };
             failed.extend(result.error.and(Some(&result.host)));
-            if host.is_only_worker() && is_down(result) {
+            if host.is_dispensable() && is_down(result) {
                 down.push((result, 3));
             } else {
                 self.findings.missing.push(self.login_finding(host, result));
@@ -166,7 +166,7 @@ impl Run {
 
     /// Takes the cluster's lock, unless this is a plan. If no host is reachable, the flow's first command says why.
     pub(crate) fn lock(&mut self) -> Outcome {
-        let hosts: Hosts = self.hosts().filter(|host| !host.is_only_worker());
+        let hosts: Hosts = self.hosts().filter(|host| !host.is_dispensable());
         if self.is_plan() || hosts.is_empty() {
             return Ok(());
         }

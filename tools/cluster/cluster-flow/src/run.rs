@@ -205,8 +205,8 @@ impl Run {
         for host in self.inventory.iter() {
             let Some(failure) = self.left_out.get(host.name()) else { continue };
             let fix = format!("repair it, and run {} again", self.flow);
-            let mut finding =
-                self.finding(host.name(), "left-out", "the run continued without this worker", fix);
+            let why = format!("the run continued without this {}", host.entry.roles.join(", "));
+            let mut finding = self.finding(host.name(), "left-out", why, fix);
             finding.current = Some(failure.reason.clone());
             self.report.records(&[finding]);
         }

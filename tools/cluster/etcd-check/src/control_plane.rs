@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use backup_archive::{Metadata, NodeFile};
 use cli::{Context, Error};
-use cluster_records::{AppliedDirectory, AppliedDocument};
+use cluster_records::{AppliedDirectory, AppliedDocument, zabbix};
 use kubeadm::NodeRoot;
 
 use crate::connect::ConnectArgs;
@@ -15,7 +15,8 @@ use crate::connect::ConnectArgs;
 const READING_NODE: &str = "reading this control plane's files";
 
 /// The files that cluster-up leaves, and may replace at any time.
-const RECORDS: [&str; 2] = [AppliedDocument::PATH, AppliedDirectory::PATH];
+const RECORDS: [&str; 4] =
+    [AppliedDocument::PATH, AppliedDirectory::PATH, zabbix::Secrets::PATH, zabbix::DUMP_PATH];
 
 #[derive(clap::Args)]
 pub(crate) struct BackupArgs {
@@ -63,8 +64,8 @@ impl BackupArgs {
         };
         let mut files = kubeadm::backup::read_files(&node, &metadata).context(READING_NODE)?;
         for path in RECORDS {
-            if let Some(text) = node.read_text(path).context(READING_NODE)? {
-                files.push(NodeFile { path: path.into(), mode: 0o600, content: text.into_bytes() });
+            if let Some(content) = node.read_bytes(path).context(READING_NODE)? {
+                files.push(NodeFile { path: path.into(), mode: 0o600, content });
             }
         }
         Ok(ControlPlane { node, metadata, files })

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use backup_archive::{Archive, NodeFile};
 use cli::{Context, Error};
-use cluster_records::{AppliedDirectory, AppliedDocument};
+use cluster_records::{AppliedDirectory, AppliedDocument, zabbix};
 use kubeadm::OfflineConfig;
 use kubeadm::backup::ENCRYPTION_FLAG;
 use kubeadm::static_pod::StaticPod;
@@ -46,6 +46,7 @@ pub(crate) fn files_to_restore(node: &Node, archive: &Archive) -> cli::Result<Ve
             _ if is_encryption => true,
             // The hosts' settings do not go back with the data.
             _ if path == AppliedDocument::PATH || path == AppliedDirectory::PATH => current.is_empty(),
+            _ if path == zabbix::Secrets::PATH || path == zabbix::DUMP_PATH => current.is_empty(),
             Some(("sa", "key" | "pub")) => true,
             // A CA that is intact stays: it may have been extended since the backup.
             Some((base, "crt")) if CA_NAMES.contains(&base) => x509::parse_certificates(&current).is_err(),

@@ -22,6 +22,7 @@
 //!   stays as it is; files in its include directory still apply.
 //! - `bareplane-checks.timer` sends the host's problems to Zabbix every minute, with `monitor` of bareplane(1).
 //! - `bareplane-hardware.timer`, on one host, polls all BMCs every minute with monitor-bmc(1).
+//! - With the role `monitor`, `bareplane-zabbix.timer` runs `zabbix-upkeep` of node-step(1) there and on each control plane.
 //!
 //! The host needs the package `zabbix-agent`, jq, and systemd 247 or later. With `monitoring.notify`, a control plane
 //! needs curl too.

@@ -9,7 +9,7 @@ use crate::sources::{
     BMC_CA, BMC_LIMITS, BMC_SECRET, NOTIFY_FILES, OWN_BMC_PREFIX, PSK, URLS_CA, own_bmc_paths,
 };
 use crate::unit_file::{
-    HEADER, environment, exec_start, minutely_timer, service, staggered_timer, wanted_at_boot,
+    HEADER, environment, exec_start, minutely_timer, service, staggered_timer, timer, wanted_at_boot,
 };
 
 pub(crate) const AGENT_CONFIG: &str = "/etc/bareplane/agents/zabbix_agentd.conf";
@@ -18,13 +18,15 @@ const CHECKS_SERVICE: &str = "/etc/systemd/system/bareplane-checks.service";
 pub(crate) const CHECKS_TIMER: &str = "/etc/systemd/system/bareplane-checks.timer";
 const HARDWARE_SERVICE: &str = "/etc/systemd/system/bareplane-hardware.service";
 pub(crate) const HARDWARE_TIMER: &str = "/etc/systemd/system/bareplane-hardware.timer";
+const ZABBIX_SERVICE: &str = "/etc/systemd/system/bareplane-zabbix.service";
+pub(crate) const ZABBIX_TIMER: &str = "/etc/systemd/system/bareplane-zabbix.timer";
 const BOOT_DROP_IN: &str = "/etc/systemd/system/multi-user.target.d/50-bareplane-monitoring.conf";
 const DOCUMENT: &str = "/etc/bareplane/agents/platform.json";
 const BMC_HOSTS: &str = "/etc/bareplane/agents/bmc-hosts.ndjson";
 const MONITOR_CHECK: &str = "/usr/local/lib/bareplane/monitor-check";
 const MONITOR_BMC: &str = "/usr/local/lib/bareplane/monitor-bmc";
 const SCRIPT_LIBRARY: &str = "/usr/local/lib/bareplane/lib/common.sh";
-const PATHS: [&str; 17] = [
+const PATHS: [&str; 19] = [
     PSK,
     URLS_CA,
     BMC_SECRET,
@@ -41,6 +43,8 @@ const PATHS: [&str; 17] = [
     CHECKS_TIMER,
     HARDWARE_SERVICE,
     HARDWARE_TIMER,
+    ZABBIX_SERVICE,
+    ZABBIX_TIMER,
     BOOT_DROP_IN,
 ];
 
@@ -93,8 +97,23 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         add_bmc_poller(&mut section, setting, &server)?;
         units.push("bareplane-hardware.timer");
     }
+    if platform.monitor().is_some() && (host.has_role(Role::Monitor) || host.has_role(Role::ControlPlane)) {
+        add_zabbix_upkeep(&mut section, setting);
+        units.push("bareplane-zabbix.timer");
+    }
     section.add(BOOT_DROP_IN, wanted_at_boot(&units));
     Ok(section)
+}
+
+fn add_zabbix_upkeep(section: &mut Section, setting: &Setting) {
+    let tool = setting.tool("node-step");
+    let words = [&tool, "--document", DOCUMENT, "--host", &setting.host.name, "zabbix-upkeep", "apply"];
+    let settings = oneshot(setting) + &exec_start(&words, false);
+    section.add(ZABBIX_SERVICE, service("Keep a dump of Zabbix's database", &settings));
+    section.add(
+        ZABBIX_TIMER,
+        timer("Regular dumps of Zabbix's database", "OnActiveSec=5min\nOnUnitActiveSec=15min\n"),
+    );
 }
 
 /// Returns the settings of a service that a timer starts. Its records go to Zabbix, not into the journal.

@@ -15,14 +15,15 @@ pub(crate) const BMC_SECRET: &str = "/etc/bareplane/agents/bmc-secret";
 pub(crate) const BMC_CA: &str = "/etc/bareplane/agents/bmc-ca.crt";
 pub(crate) const BMC_LIMITS: &str = "/etc/bareplane/agents/bmc-limits.yaml";
 pub(crate) const URLS_CA: &str = "/etc/bareplane/agents/urls-ca.crt";
-/// For the alarm about Zabbix itself: the password of the mail server, the webhook's URL, their CA, the webhook's key, and
-/// the CA of Zabbix's API.
-pub(crate) const NOTIFY_FILES: [&str; 5] = [
+/// For the alarm about Zabbix itself: the password of the mail server, the webhook's URL, their CA, the webhook's key, the
+/// CA of Zabbix's API, and the recipients' mail exchanger.
+pub(crate) const NOTIFY_FILES: [&str; 6] = [
     "/etc/bareplane/agents/notify-mail-secret",
     "/etc/bareplane/agents/notify-webhook",
     "/etc/bareplane/agents/notify-ca.crt",
     "/etc/bareplane/agents/notify-routing-key",
     "/etc/bareplane/agents/notify-zabbix-ca.crt",
+    "/etc/bareplane/agents/notify-mail-server",
 ];
 pub(crate) const BACKUP_SECRET: &str = "/etc/bareplane/agents/backup-secret";
 pub(crate) const BACKUP_CA: &str = "/etc/bareplane/agents/backup-ca.crt";
@@ -44,6 +45,8 @@ enum Origin {
     /// A file of which hosts get only the public keys of age.
     Recipients(PathBuf),
     File(PathBuf),
+    /// The result of `zbx-sync notify mail-server`, which cluster-up adds to the staged files.
+    MailExchanger,
 }
 
 /// The origin of each file that hosts get from outside the document.
@@ -66,12 +69,17 @@ impl<'a> Sources<'a> {
             ));
             if let Some(notify) = &monitoring.notify {
                 let login = platform.logins.get("mail").filter(|_| notify.mail.is_some());
+                let lacks_server = notify.mail.as_ref().is_some_and(|mail| mail.server.is_none());
+                // The certificate of our own server has signed no other.
+                let site_login =
+                    if platform.monitor().is_some() { None } else { platform.logins.get("zabbix") };
                 let files = [
                     secret(login),
                     notify.webhook.clone().map(Origin::Secret),
-                    ca(login).or_else(|| ca(platform.logins.get("zabbix"))),
+                    ca(login).or_else(|| ca(site_login)),
                     notify.routing_key.clone().map(Origin::Secret),
                     ca(platform.logins.get("zabbix")),
+                    if lacks_server { Some(Origin::MailExchanger) } else { None },
                 ];
                 origins.extend(
                     NOTIFY_FILES
@@ -131,6 +139,10 @@ impl<'a> Sources<'a> {
         let read_file = |file: &Path| files::read(file, MAX_FILE_BYTES).context("reading");
         Ok(Some(match (self.staged_dir, origin) {
             (Some(directory), _) => read_file(&directory.join(file_name(path)))?,
+            (None, Origin::MailExchanger) => {
+                return Err(Error::invalid("reading monitoring.notify.mail", "it has no server")
+                    .hint("add one, or use cluster-up"));
+            }
             (None, Origin::File(file)) => read_file(file)?,
             (None, Origin::Ca(file)) => read_ca(file)?.into_bytes(),
             (None, Origin::Recipients(file)) => read_recipients(file)?.into_bytes(),
@@ -143,7 +155,10 @@ impl<'a> Sources<'a> {
         let context = format!("writing {}", directory.display());
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).context(&context)?;
         let mut problems = Vec::new();
-        for (_, path, _) in self.origins.iter().filter(|(kind, ..)| kinds.contains(kind)) {
+        for (kind, path, origin) in &self.origins {
+            if !kinds.contains(kind) || matches!(origin, Origin::MailExchanger) {
+                continue;
+            }
             match self.read(path) {
                 Ok(content) => {
                     let file = directory.join(file_name(path));

@@ -37,7 +37,7 @@ const fn unit(kind: Kind, name: &'static str, files: &'static [&'static str]) ->
     Unit { kind, name, files, is_packaged: false }
 }
 
-static UNITS: [Unit; 14] = [
+static UNITS: [Unit; 15] = [
     Unit {
         is_packaged: true,
         ..unit(
@@ -66,6 +66,7 @@ static UNITS: [Unit; 14] = [
     unit(Kind::Volumes, "bareplane-volumes-missed.timer", &[volumes::MISSED_TIMER]),
     unit(Kind::Renewal, "bareplane-renewal.timer", &[renewal::TIMER]),
     unit(Kind::Approver, "bareplane-approver.service", &[approver::SERVICE, approver::DOCUMENT]),
+    unit(Kind::Monitoring, "bareplane-zabbix.timer", &[monitoring::ZABBIX_TIMER]),
     unit(Kind::Spread, "bareplane-spread.timer", &[spread::TIMER]),
 ];
 

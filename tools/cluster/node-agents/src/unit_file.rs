@@ -18,6 +18,10 @@ pub(crate) fn proxy_environment(platform: &platform::Platform) -> String {
         + &environment(&format!("NO_PROXY={}", platform.no_proxy().join(",")))
 }
 
+pub(crate) fn timer(description: &str, times: &str) -> String {
+    format!("{HEADER}[Unit]\nDescription={description}\n\n[Timer]\n{times}")
+}
+
 /// Returns a timer that fires at once, and then every minute.
 pub(crate) fn minutely_timer(description: &str) -> String {
     format!(

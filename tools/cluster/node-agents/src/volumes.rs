@@ -4,7 +4,7 @@ use platform::{Login, Logins, Platform, Role};
 
 use crate::section::{Section, Setting};
 use crate::sources::{VOLUMES_CA, VOLUMES_RECIPIENTS, VOLUMES_SECRET, own_volumes_secret};
-use crate::unit_file::{HEADER, exec_start, proxy_environment, service, wanted_at_boot};
+use crate::unit_file::{exec_start, proxy_environment, service, timer, wanted_at_boot};
 
 const SERVICE: &str = "/etc/systemd/system/bareplane-volumes.service";
 pub(crate) const TIMER: &str = "/etc/systemd/system/bareplane-volumes.timer";
@@ -80,8 +80,4 @@ fn add_settings(section: &mut Section, setting: &Setting) -> cli::Result<()> {
         offsite.node_logins.clear();
     }
     section.add_document(DOCUMENT, &document)
-}
-
-fn timer(description: &str, times: &str) -> String {
-    format!("{HEADER}[Unit]\nDescription={description}\n\n[Timer]\n{times}")
 }

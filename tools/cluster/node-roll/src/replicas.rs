@@ -20,7 +20,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether the host keeps a copy of the journal.
 pub(crate) fn is_replica(host: &Host) -> bool {
-    host.roles.iter().any(|role| *role != Role::Worker)
+    host.roles.iter().any(|role| !matches!(role, Role::Worker | Role::Monitor))
 }
 
 /// The newest journal on the hosts that answered.

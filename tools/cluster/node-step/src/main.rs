@@ -50,6 +50,7 @@ mod rollback;
 mod site_secrets;
 mod sources;
 mod step;
+mod zabbix;
 
 use std::process::ExitCode;
 
@@ -109,6 +110,10 @@ enum Command {
     Addon(WithMode<addon::Args>),
     /// Set up the timer that backs up a control plane; `check` only validates the schedule
     BackupTimer(WithMode<backup_timer::Args>),
+    /// Set up the Zabbix server on the monitor, or store its secrets on a control plane; `check` looks for another Zabbix
+    Zabbix(WithMode<zabbix::Args>),
+    /// On the monitor, keep room on the disk and dump the database; on a control plane, fetch that dump
+    ZabbixUpkeep(WithMode<()>),
     /// Load or remove the document's firewall; needs `confirm`. `check` names the services that it would close
     Firewall(WithMode<rollback::Args>),
     /// Fix what os-audit finds; needs `confirm`
@@ -196,6 +201,8 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::SpreadDns(call) => call.run(step, |step, ()| cluster::spread_dns(step)),
         Command::Addon(call) => call.run(step, addon::run),
         Command::BackupTimer(call) => call.run(step, backup_timer::run),
+        Command::Zabbix(call) => call.run(step, zabbix::run),
+        Command::ZabbixUpkeep(call) => call.run(step, |step, ()| zabbix::upkeep::run(step)),
         Command::Firewall(call) => call.run(step, firewall::run),
         Command::Hardening(call) => call.run(step, hardening::run),
         Command::Confirm(call) => call.run(step, |step, ()| rollback::confirm(step)),

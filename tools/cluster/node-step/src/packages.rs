@@ -239,7 +239,7 @@ pub(crate) fn detect_manager(step: &Step) -> std::result::Result<PackageManager,
     PackageManager::detect(&step.search_path, Path::new("/"), Instant::now() + MAX_DURATION)
 }
 
-fn refreshed_manager(step: &Step) -> cli::Result<PackageManager> {
+pub(crate) fn refreshed_manager(step: &Step) -> cli::Result<PackageManager> {
     let mut manager = detect_manager(step).unavailable(CONTEXT)?;
     if let Some(platform) = step.platform()? {
         manager = manager.with_proxy(&platform);
@@ -251,7 +251,7 @@ fn refreshed_manager(step: &Step) -> cli::Result<PackageManager> {
 }
 
 /// Installs packages, and keeps the administrator's holds.
-fn install(step: &Step, manager: &PackageManager, packages: &[Package]) -> Result {
+pub(crate) fn install(step: &Step, manager: &PackageManager, packages: &[Package]) -> Result {
     let held = manager.held_packages().unwrap_or_default();
     let result = manager.install(packages);
     let names = packages.iter().map(|package| package.name.clone());

@@ -20,7 +20,7 @@ const AGENT_DIRS: [&str; 6] = [
     "/var/cache/bareplane/restic",
 ];
 /// These hold the cluster's keys, its documents, or the registries' logins.
-const COPIES: [&str; 7] = [
+const COPIES: [&str; 8] = [
     "/var/lib/bareplane/renew",
     "/var/lib/bareplane/restore",
     "/var/lib/bareplane/restore-test",
@@ -28,6 +28,7 @@ const COPIES: [&str; 7] = [
     "/var/lib/bareplane/undo/runtime-config",
     AppliedDocument::PATH,
     AppliedDirectory::PATH,
+    cluster_records::zabbix::DIRECTORY,
 ];
 const CONTAINERD_CONFIG: &str = "/etc/containerd/config.toml";
 const ROOT_KUBECONFIG: &str = "/root/.kube/config";

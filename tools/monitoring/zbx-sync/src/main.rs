@@ -87,6 +87,7 @@
 //! Without `notify`, `check`, `plan` and `apply` fail unless an enabled action for the group runs a command, or reaches a user with
 //! enabled media. An action's other conditions and the users' permissions are not judged. `notify test` raises a problem on
 //! the host `cluster NAME` through the server's port for values, waits for its messages, and ends it.
+//! `notify mail-server` prints the server that takes the mail: the document's, or else the recipients' mail exchanger.
 //!
 //! # Silences
 //! `silence` holds back the messages about one object, from the next full minute on. Its problems stay visible in Zabbix, and

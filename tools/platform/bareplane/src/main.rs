@@ -42,7 +42,7 @@
 //! `init pipeline --url` writes the steps that copy the tables of a database to Iceberg; see db-capture(1). If the
 //! server does not allow change capture, it prints what to set, and chooses snapshots.
 //!
-//! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2.3, which upstream supports together.
+//! The platform has Kubernetes 1.37.4, Calico 3.33.1 and containerd 2.3, which have run together in the tests.
 //! With `--full` the optional sections are in effect, not comments.
 //!
 //! # Status

@@ -9,12 +9,12 @@ cluster:
   name: @name@
   # To upgrade, raise it by one minor version at a time. Each gets fixes for about a year:
   # see https://kubernetes.io/releases/
-  kubernetes: "1.36.3"
+  kubernetes: "1.37.4"
   # containerd 2.3 has long-term support. Its package would give containers only 1024 open files.
   runtime: {containerd: "2.3"}
   max_open_files: 524288
   # The pod network. For another one, write `other_cni` instead.
-  cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
+  cni: {calico: v3.33.1, encap: vxlan-cross-subnet}
   # A silent node loses its traffic after 20 s, and its pods 30 s later. `standard` waits 50 s, then 5 minutes.
   failover: fast
   # Without any key: Secrets are encrypted, requests to the API are logged, privileged pods are refused, kubelets
@@ -40,7 +40,8 @@ defaults:
   ssh: @ssh@
 @selinux@
 
-# Roles: lb, control-plane, etcd, worker. To monitor a host's hardware, add `bmc: {address: …}`.
+# Roles: lb, control-plane, etcd, worker; and monitor, for a host that gets a Zabbix server.
+# To watch a host's hardware, add `bmc: {address: …}`.
 hosts:
 @hosts@
 

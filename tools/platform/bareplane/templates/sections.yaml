@@ -28,7 +28,8 @@ tls: {cert_file: /etc/bareplane/site.crt, key: "file:/etc/bareplane/site.key"}
 # os-harden on every host; ssh then accepts no passwords. `skip: [RULE]` leaves a rule out.
 hardening: {}
 
-# A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key.
+# A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key. With the role monitor, leave out
+# the key, endpoints.zabbix and logins.zabbix.
 monitoring:
   psk: file:/etc/bareplane/zabbix.psk
   # Who is told of a problem. `webhook: env:NAME` and `webhook_format` post to a chat or a pager.

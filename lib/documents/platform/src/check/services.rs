@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 
 use super::Validator;
 use crate::catalog::CATALOG;
-use crate::{Addon, Login};
+use crate::monitor::OperatorFile;
+use crate::{Addon, Login, Role};
 
 const NO_SINGLE_SOURCE: &str = "an add-on has either a manifest or a chart";
 
 impl Validator<'_> {
     pub(super) fn check_services(&self) {
+        self.check_monitor();
         self.check_monitoring();
+        self.check_mail();
         self.check_logging();
         let has_keys = self.platform.logins.get("backup").is_some_and(|login| login.password.is_some());
         if self.platform.offsite().is_some_and(|offsite| offsite.url.starts_with("s3://")) && !has_keys {
@@ -55,6 +58,58 @@ impl Validator<'_> {
 
     fn has_secret(&self, service: &str) -> bool {
         self.platform.logins.get(service).and_then(Login::secret).is_some()
+    }
+
+    fn check_monitor(&self) {
+        let platform = self.platform;
+        let Some(first) = platform.monitor() else { return };
+        for (index, host) in
+            platform.hosts.iter().enumerate().filter(|(_, host)| host.has_role(Role::Monitor))
+        {
+            let path = format!("hosts[{index}].roles");
+            if host.name != first.name {
+                self.report(path, format!("{} has the role monitor already", first.name));
+            } else if host.roles.len() > 1 {
+                let hint = "give it a host of its own, so that it can report the failure of any other";
+                self.report_with_hint(path, "a monitor has no other role", hint);
+            }
+        }
+
+        let message = format!("it follows from the role monitor of {}", first.name);
+        let hint = "remove this key; or remove the role, to keep a Zabbix of your own";
+        if platform.endpoints.zabbix != platform.monitor_endpoint() {
+            self.report_with_hint("endpoints.zabbix", &message, hint);
+        }
+        let own_token = platform.operator_file_suffix(OperatorFile::ApiToken);
+        if platform
+            .logins
+            .get("zabbix")
+            .and_then(Login::secret)
+            .is_some_and(|token| !token.ends_with(&own_token))
+        {
+            self.report_with_hint("logins.zabbix", &message, hint);
+        }
+    }
+
+    /// A mail exchanger takes only the mail for its own domain, on port 25, and must get no password.
+    fn check_mail(&self) {
+        let Some(notify) = self.platform.monitoring.as_ref().and_then(|it| it.notify.as_ref()) else {
+            return;
+        };
+        let Some(mail) = notify.mail.as_ref().filter(|mail| mail.server.is_none()) else { return };
+
+        let suffix = format!("@{}", mail.domain()).to_lowercase();
+        let mut recipients = mail.to.iter().chain(notify.routes.iter().flat_map(|route| &route.to));
+        let reason = if recipients.any(|address| !address.to_lowercase().ends_with(&suffix)) {
+            "recipients in several domains need a server"
+        } else if self.has_secret("mail") {
+            "logins.mail needs a server"
+        } else if mail.security == "tls" {
+            "security: tls needs a server"
+        } else {
+            return;
+        };
+        self.report_with_hint("monitoring.notify.mail", reason, "add `server: HOST:PORT`");
     }
 
     fn check_monitoring(&self) {

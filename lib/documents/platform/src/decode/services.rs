@@ -7,7 +7,7 @@ use crate::model::{Endpoints, Zabbix};
 use crate::services::{
     Addon, ImageUpdates, LOGIN_NAMES, Logging, Login, Logins, Mail, Monitoring, Notify, WatchedImage,
 };
-use crate::{defaults, rules};
+use crate::{defaults, monitor, rules};
 
 /// Helm's limit for the name of a release.
 const MAX_ADDON_NAME_BYTES: usize = 53;
@@ -84,13 +84,18 @@ pub(super) fn decode_registries(field: &Field) -> Option<Logins> {
     Some(registries)
 }
 
+/// A printed document has the path that follows from the role `monitor`.
+fn ca_path(field: &Field) -> Option<String> {
+    if field.text()?.starts_with(monitor::OPERATOR_DIR) { rules::key_file(field) } else { rules::path(field) }
+}
+
 fn decode_login(field: &Field) -> Option<Login> {
     let mut keys = field.mapping()?;
     let login = Login {
         user: keys.optional("user", line),
         password: keys.optional("password", rules::secret_reference),
         token: keys.optional("token", rules::secret_reference),
-        ca_file: keys.optional("ca_file", rules::path),
+        ca_file: keys.optional("ca_file", ca_path),
     };
     keys.finish();
     // An invalid value has been reported, and still counts as given.
@@ -106,10 +111,15 @@ fn decode_login(field: &Field) -> Option<Login> {
     Some(login)
 }
 
-pub(super) fn decode_monitoring(field: &Field) -> Option<Monitoring> {
+pub(super) fn decode_monitoring(field: &Field, has_monitor: bool) -> Option<Monitoring> {
     let mut keys = field.mapping()?;
+    let psk = if has_monitor {
+        keys.optional("psk", rules::secret_reference)
+    } else {
+        keys.required("psk", rules::secret_reference)
+    };
     let monitoring = Monitoring {
-        psk: keys.required("psk", rules::secret_reference).unwrap_or_default(),
+        psk: psk.unwrap_or_default(),
         templates: keys.optional_or("templates", defaults::zabbix_templates(), |f| f.list(line)),
         bmc_poller: keys.optional("bmc_poller", rules::dns_label),
         limits: keys.optional("limits", line),
@@ -212,14 +222,15 @@ fn decode_mail(field: &Field) -> Option<Mail> {
         }
         f.list(mail_address)
     };
-    let mail = Mail {
-        server: keys.required("server", |f| rules::authority(f, false)).unwrap_or_default(),
-        security: keys
-            .optional_or("security", defaults::mail_security(), |f| word(f, &["starttls", "tls", "none"])),
-        from: keys.required("from", mail_address).unwrap_or_default(),
-        to: keys.required("to", recipients).unwrap_or_default(),
-    };
+    let server = keys.optional("server", |f| rules::authority(f, false));
+    let security =
+        keys.optional_or("security", defaults::mail_security(), |f| word(f, &["starttls", "tls", "none"]));
+    let from = keys.optional("from", mail_address);
+    let to = keys.required("to", recipients).unwrap_or_default();
     keys.finish();
+
+    let mut mail = Mail { server, security, from: String::new(), to };
+    mail.from = from.unwrap_or_else(|| format!("zabbix@{}", mail.domain()));
     Some(mail)
 }
 

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use cidr::{Cidr, Family};
-use platform::{Encap, Host, Platform, PortRange, Role};
+use platform::{Encap, Host, Platform, PortRange, Role, monitor};
 
 use crate::Requirements;
 
@@ -150,6 +150,10 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
             let protocol = Protocol::Other(112, "vrrp");
             rules.push(Rule { name: "VRRP", protocol, ports: None, source_cidrs: peers });
         }
+    }
+    if host.has_role(Role::Monitor) {
+        rules.push(single_port("Zabbix server", Protocol::Tcp, monitor::TRAPPER_PORT, node_cidrs()));
+        rules.push(single_port("Zabbix web interface", Protocol::Tcp, monitor::WEB_PORT, any_source()));
     }
     // The agent itself accepts only its server, whose address the document may lack.
     if platform.monitoring.is_some() {

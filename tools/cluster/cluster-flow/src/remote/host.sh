@@ -58,6 +58,9 @@ state() {
 # show FILE: prints the file, if it exists.
 show() { [ ! -e "$1" ] || cat "$1"; }
 
+# modified FILE: prints the time of its last change, if it exists.
+modified() { [ ! -e "$1" ] || stat -c %Y "$1"; }
+
 # note LINE: adds a line to this host's history.
 note() { mkdir -p $STATE && printf '%s\n' "$1" >>$STATE/history.ndjson; }
 

@@ -77,7 +77,7 @@ impl Run {
             return 2;
         }
         let hosts = self.inventory.named(failed.iter().map(|result| result.host.as_str()));
-        if !self.has_logged_in || !hosts.iter().all(Host::is_only_worker) {
+        if !self.has_logged_in || !hosts.iter().all(Host::is_dispensable) {
             return failed.iter().map(status).max().unwrap_or(0);
         }
         self.leave_out(failed.iter().map(|result| (result, status(result))));

@@ -1,6 +1,6 @@
 //! The fields of the objects that `monitoring.notify` stands for. Numbers are text, as Zabbix returns them.
 
-use cli::{Context, Error, Result};
+use cli::{Error, Result};
 use platform::alerting::{Labels, Route, WebhookFields, WebhookFormat};
 use platform::{Login, Mail};
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ fn media_type(kind: &str) -> Value {
 }
 
 pub(super) fn mail_type(mail: &Mail, login: Option<&Login>, api: &Api) -> Result<Value> {
-    let server = mail.server.parse::<values::Address>().invalid("reading monitoring.notify.mail.server")?;
+    let server = super::mail_server::find(mail)?;
     let security =
         ["none", "starttls", "tls"].iter().position(|name| *name == mail.security).unwrap_or_default();
     let credentials = login.and_then(|login| login.user.as_deref().zip(login.password.as_deref()));

@@ -7,6 +7,7 @@ mod actions;
 mod audit;
 mod desired;
 mod filter;
+mod mail_server;
 mod objects;
 pub(crate) mod silence;
 mod test;
@@ -60,12 +61,20 @@ enum Step {
     Plan,
     Apply,
     Test,
+    MailServer,
 }
 
 pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
     let missing =
         |what| Error::invalid("reading arguments", format!("--platform must name a document{what}"));
     let platform = args.platform.document()?.ok_or_else(|| missing(""))?;
+    if args.step == Step::MailServer {
+        let notify = platform.monitoring.as_ref().and_then(|monitoring| monitoring.notify.as_ref());
+        let mail = notify.and_then(|notify| notify.mail.as_ref()).ok_or_else(|| missing(" with mail"))?;
+        out.write(format!("{}\n", mail_server::find(mail)?).as_bytes())?;
+        return Ok(Answer::Yes);
+    }
+
     let context = RunContext::with_timeout(*args.timeout)?;
     let server = Server::open(&args.url, &args.access, &context)?;
     if args.step == Step::Test {

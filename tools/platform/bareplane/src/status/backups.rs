@@ -8,6 +8,8 @@ use records::Status;
 use super::Survey;
 use super::report::{Report, coarse};
 
+const MAX_ZABBIX_DUMP_AGE: Duration = Duration::from_hours(2);
+
 /// One run may be missed, as during a reboot.
 fn max_age(schedule: &str) -> Duration {
     if schedule == "off" { Duration::MAX } else { 2 * platform::longest_interval(schedule) }
@@ -31,6 +33,10 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
             );
         }
     }
+    if survey.platform.monitor().is_some() {
+        planes.iter().for_each(|(host, _)| judge_zabbix_dump(survey, host, report));
+    }
+
     let (cluster, next) = (&survey.platform.cluster.name, survey.ssh("", "systemctl start bareplane-backup"));
     match planes.iter().filter_map(|(host, _)| survey.age(host, "backup")).min() {
         None if planes.is_empty() => "backup not checked".to_owned(),
@@ -52,6 +58,21 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
             }
             format!("last backup {} ago", coarse(age))
         }
+    }
+}
+
+/// Warns of a control plane whose backups have an old database of Zabbix, or none.
+fn judge_zabbix_dump(survey: &Survey, host: &str, report: &mut Report) {
+    let age = survey.age(host, "zabbix-dump").or_else(|| survey.age(host, "zabbix-secrets"));
+    if let Some(age) = age.filter(|age| *age > MAX_ZABBIX_DUMP_AGE) {
+        let why = format!("it has got no dump of Zabbix's database for {}", coarse(age));
+        report.add(
+            Status::Warn,
+            "zabbix-dump",
+            host,
+            why,
+            &survey.ssh(host, "journalctl -u bareplane-zabbix -n 20"),
+        );
     }
 }
 

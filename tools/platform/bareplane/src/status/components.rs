@@ -17,7 +17,9 @@ fn subject(finding: &Finding) -> Subject<'_> {
 
 pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     let mut components = Report::new("components");
-    let hosts = survey.reached(survey.platform.hosts.iter()).filter(|host| host.roles != [Role::Worker]);
+    let hosts = survey
+        .reached(survey.platform.hosts.iter())
+        .filter(|host| !matches!(host.roles[..], [Role::Worker | Role::Monitor]));
     let mut probes = survey.results(hosts, "components", &mut components);
     // If the API is away, the area says so already.
     probes.extend(survey.cluster_result("objects", Probe::has_result, &mut Report::new("rollouts")));

@@ -18,6 +18,8 @@ use super::{connection, curl};
 /// Has the start of an outage. A full disk does not affect /run.
 const OUTAGE_DIR: &str = "/run/bareplane-zabbix-outage";
 const MAIL_SECRET: &str = "/etc/bareplane/agents/notify-mail-secret";
+/// Has the recipients' mail exchanger, if the document names no server.
+const MAIL_SERVER: &str = "/etc/bareplane/agents/notify-mail-server";
 const WEBHOOK: &str = "/etc/bareplane/agents/notify-webhook";
 const ROUTING_KEY: &str = "/etc/bareplane/agents/notify-routing-key";
 const CA_FILE: &str = "/etc/bareplane/agents/notify-ca.crt";
@@ -66,6 +68,13 @@ struct Message<'a> {
     title: &'a str,
     body: &'a str,
     started_at: Timestamp,
+}
+
+fn mail_server(mail: &Mail) -> Result<String> {
+    match &mail.server {
+        Some(server) => Ok(server.clone()),
+        None => Ok(read_secret(MAIL_SERVER)?.trim().to_owned()),
+    }
 }
 
 pub(super) struct Watchdog<'a> {
@@ -173,7 +182,7 @@ impl Watchdog<'_> {
     fn require_server(&self, channel: Channel) -> Result<()> {
         let context = format!("sending by {}", channel.name());
         let server = match channel {
-            Channel::Mail(mail) => mail.server.parse::<values::Address>().invalid(&context)?,
+            Channel::Mail(mail) => mail_server(mail)?.parse::<values::Address>().invalid(&context)?,
             Channel::Webhook(_) => self.webhook()?.first_hop()?,
         };
 
@@ -249,8 +258,10 @@ impl Watchdog<'_> {
         let scheme = if mail.security == "tls" { "smtps" } else { "smtp" };
         // The path is the name in EHLO.
         let domain = mail.from.rsplit('@').next().unwrap_or_default();
-        let mut options =
-            vec![("url", format!("{scheme}://{}/{domain}", mail.server)), ("mail-from", mail.from.clone())];
+        let mut options = vec![
+            ("url", format!("{scheme}://{}/{domain}", mail_server(mail)?)),
+            ("mail-from", mail.from.clone()),
+        ];
         options.extend((mail.security != "none").then(|| ("ssl-reqd", String::new())));
         options.extend(mail.to.iter().map(|address| ("mail-rcpt", address.clone())));
         if let Some(user) = self

@@ -28,6 +28,7 @@ mod servers;
 mod sources;
 mod tls;
 mod trial;
+mod zabbix_server;
 
 use self::applied::Applied;
 use self::calico::Calico;

@@ -97,7 +97,7 @@ impl Settings {
             document: document.to_string(),
             balancers: names(&|host| host.has_role(Role::Lb)),
             nodes: names(&|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)),
-            workers: names(&|host| host.roles == [Role::Worker]),
+            workers: names(&|host| matches!(host.roles[..], [Role::Worker | Role::Monitor])),
             observers: if is_timer {
                 control_planes
             } else {

@@ -7,6 +7,8 @@ use std::net::{IpAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use cluster_records::zabbix;
+
 use super::Prober;
 use super::commands::AGENTS_DIR;
 use crate::status::facts::{Disk, FileAge, Firewall, OperationState, Sample, SilentNode, Unit};
@@ -106,6 +108,8 @@ pub(super) fn ages(prober: &Prober) -> Probe {
         ("heartbeat", age(format!("{STATE_DIR}/{MESSAGES_MARKER}"))),
         ("monitoring", age(format!("{AGENTS_DIR}/zabbix.psk"))),
         ("readings", age(format!("{STATE_DIR}/readings"))),
+        ("zabbix-secrets", age(zabbix::Secrets::PATH)),
+        ("zabbix-dump", age(zabbix::DUMP_PATH)),
         ("offsite", age(format!("{backups}/.offsite"))),
         ("offsite-settings", age(format!("{AGENTS_DIR}/backup.json"))),
         ("progress", [LOCKS[0], ROLL_JOURNAL].into_iter().filter_map(age).min()),

@@ -1,8 +1,8 @@
-//! The part `monitoring`: the hosts in Zabbix, and their agents and checks.
+//! The part `monitoring`: the server of the role `monitor`, the hosts in Zabbix, and their agents and checks.
 
 use platform::Login;
 
-use crate::flows::up::{Up, sections, servers};
+use crate::flows::up::{Up, sections, servers, zabbix_server};
 use crate::hosts::Hosts;
 use crate::local::words;
 use crate::part::{Commands, Part};
@@ -25,9 +25,15 @@ const REFUSAL_NOTE: &str = "the hosts that Zabbix has refused keep their agents'
 
 pub(in crate::flows::up) struct Monitoring;
 
+#[derive(Default)]
+pub(in crate::flows::up) struct Secrets {
+    of_agents: Vec<HostFile>,
+    /// `None` if the document has no host with the role `monitor`.
+    of_server: Option<HostFile>,
+}
+
 impl Part<Up> for Monitoring {
-    /// The agents' secrets.
-    type Checked = Vec<HostFile>;
+    type Checked = Secrets;
 
     fn name(&self) -> &'static str {
         "monitoring"
@@ -49,10 +55,20 @@ impl Part<Up> for Monitoring {
         run.selected()
     }
 
-    fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Vec<HostFile>> {
+    fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Secrets> {
+        let mut secrets = Secrets::default();
         if run.platform().monitoring.is_none() {
-            return Ok(Vec::new());
+            return Ok(secrets);
         }
+        if let Some(address) = run.platform().monitor_address() {
+            if up.is_runnable {
+                secrets.of_server = zabbix_server::prepare(run, address)?;
+            }
+            if secrets.of_server.is_none() {
+                return Ok(secrets);
+            }
+        }
+
         sections::check_login(run, "zabbix");
         if let Some(notify) = run.platform().monitoring.clone().and_then(|monitoring| monitoring.notify) {
             sections::check_login(run, "mail");
@@ -61,17 +77,21 @@ impl Part<Up> for Monitoring {
                 ..Login::default()
             }));
         }
-        if !run.findings.has_local_failure() {
+        if !run.findings.has_local_failure() && secrets.of_server.is_none() {
             servers::try_plan(run, "zabbix", &["zbx-sync", "notify", "plan"])?;
         }
-        if up.has_local_commands { sections::stage_agent_files(run, SECTION) } else { Ok(Vec::new()) }
+        if up.has_local_commands {
+            secrets.of_agents = sections::stage_agent_files(run, SECTION)?;
+            secrets.of_agents.extend(stage_mail_exchanger(run)?);
+        }
+        Ok(secrets)
     }
 
-    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
+    fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, secrets: Secrets) -> Outcome {
         converge(run, hosts, secrets, Verb::Plan)
     }
 
-    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Vec<HostFile>) -> Outcome {
+    fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Secrets) -> Outcome {
         converge(run, hosts, secrets, Verb::Apply)?;
         if up.sends_test_alarm {
             notify(run, "test")?;
@@ -81,14 +101,17 @@ impl Part<Up> for Monitoring {
     }
 }
 
-fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) -> Outcome {
+fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outcome {
     let Some(settings) = run.platform().monitoring.clone() else {
         run.report.message("the hosts stay in Zabbix with their history, and will be reported as silent; disable or delete them there");
         return sections::converge_agents(run, hosts, SECTION, verb);
     };
+    if let Some(of_server) = &secrets.of_server {
+        zabbix_server::converge(run, hosts, of_server, verb)?;
+    }
     let install = Remote::node_step("programs", verb).arg("/usr/sbin/zabbix_agentd=zabbix-agent,/usr/bin/jq");
     run.step(hosts, &install.timeout(NO_TIME_LIMIT))?;
-    if settings.notify.is_some() {
+    if settings.notify.is_some() || secrets.of_server.is_some() {
         run.step(
             &hosts.control_planes(),
             &Remote::node_step("programs", verb).arg("/usr/bin/curl").timeout(NO_TIME_LIMIT),
@@ -114,7 +137,7 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
         run.provide_commands(&poller, POLLER_COMMANDS)?;
     }
     let (for_all, for_poller): (Vec<_>, Vec<_>) =
-        secrets.into_iter().partition(|file| !file.name().starts_with("agents/bmc-"));
+        secrets.of_agents.into_iter().partition(|file| !file.name().starts_with("agents/bmc-"));
     let (for_all, for_control_planes): (Vec<_>, Vec<_>) =
         for_all.into_iter().partition(|file| !file.name().starts_with("agents/notify-"));
     run.send(&hosts, &for_all)?;
@@ -123,8 +146,24 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Vec<HostFile>, verb: Verb) ->
     sections::converge_agents(run, &hosts, SECTION, verb)?;
     if verb == Verb::Apply {
         await_values(run, &hosts)?;
+        if secrets.of_server.is_some() {
+            zabbix_server::start_dumps(run, &hosts)?;
+            zabbix_server::print_login(run);
+        }
     }
     Ok(())
+}
+
+/// Looks up where the control planes send their own mail, if the document names no server.
+fn stage_mail_exchanger(run: &mut Run) -> Outcome<Option<HostFile>> {
+    let notify = run.platform().monitoring.as_ref().and_then(|monitoring| monitoring.notify.as_ref());
+    if notify.and_then(|notify| notify.mail.as_ref()).is_none_or(|mail| mail.server.is_some()) {
+        return Ok(None);
+    }
+
+    let reply = run.try_local(&["zbx-sync", "notify", "mail-server", "--platform", &run.work.snapshot()])?;
+    run.findings.add_local_status(reply.status);
+    Ok(Some(run.stage("agents/notify-mail-server", reply.text)?))
 }
 
 fn notify(run: &mut Run, subcommand: &str) -> Outcome {
