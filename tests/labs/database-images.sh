@@ -11,7 +11,8 @@ POSTGRES_CONTAINER=$(jq -n '{image: "lab.example/databases:1", securityContext: 
 
 MARIADB_CONTAINER=$(jq -n '{image: "lab.example/databases:1", securityContext: {runAsUser: 998, runAsGroup: 998},
   command: ["sh", "-c", "[ -d /var/lib/mysql/mysql ] || mariadb-install-db --skip-test-db --force --auth-root-authentication-method=normal
-    echo \"ALTER USER root@localhost IDENTIFIED BY \u0027$MARIADB_ROOT_PASSWORD\u0027; CREATE DATABASE IF NOT EXISTS shop;\" >/tmp/init.sql
+    echo \"ALTER USER root@localhost IDENTIFIED BY \u0027$MARIADB_ROOT_PASSWORD\u0027;\" >/tmp/init.sql
+    echo \"CREATE DATABASE IF NOT EXISTS shop;\" >>/tmp/init.sql
     exec mariadbd --init-file=/tmp/init.sql"],
   env: [{name: "MARIADB_ROOT_PASSWORD", value: "root-secret"}],
   volumeMounts: [{name: "data", mountPath: "/var/lib/mysql"}],

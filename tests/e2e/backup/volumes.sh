@@ -16,7 +16,7 @@ tree_of() { in_pod "$1" sh -c 'cd /data && find . | sort | while read -r path; d
   stat -c "%N %F %u:%g %a" "$path"; [ ! -f "$path" ] || { stat -c "%h %Y" "$path" && sha256sum "$path"; }; done' </dev/null; }
 assert_tree() { tree_of "$1" | diff "$2" - || fail "$1 does not have the files of $2"; }
 annotate() { kubectl -n shop annotate --overwrite "$@" >/dev/null; }
-list_backups() { expect 0 restore --list "$@"; }
+list_backups() { expect 0 restore --list; }
 # bare_pod NAME NODE CLAIM
 bare_pod() {
   jq -n --arg name "$1" --arg node "$2" --arg claimName "$3" --argjson container "$SLEEPER" '{apiVersion: "v1", kind: "Pod", metadata: {$name},
@@ -118,7 +118,7 @@ for delay in 3 5 7 9 11 14 17 20 25 30 40 60 300; do
   fi
   [ $status != 0 ] || break
 done
-{ [ $status = 0 ] && [ "$delay" -gt 5 ]; } || fail "status $status after $delay s"
+{ [ "$status" = 0 ] && [ "$delay" -gt 5 ]; } || fail "status $status after $delay s"
 within 120 is_ready files-0
 [ "$(node_of files-0)" = w2 ] || fail "the pod has not moved"
 assert_tree files-0 second.tree

@@ -21,7 +21,7 @@ record_time "the sandbox's start" $SECONDS 180
 cp "$OUT" suggestions
 settings=$(grep -o '\. /[^`]*/env' suggestions)
 mapfile -t commands < <(sed -n 's/^  \([^#]\)/\1/p' suggestions)
-[ ${#commands[@]} = $((5 ${MONITOR:++ 1})) ] || fail "a suggestion is missing"
+[ ${#commands[@]} = "$([ -z "${MONITOR:-}" ] && echo 5 || echo 6)" ] || fail "a suggestion is missing"
 for command in "${commands[@]}"; do
   expect 0 bash -c "$settings && $command"
   proved "$command"

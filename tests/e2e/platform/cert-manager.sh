@@ -63,6 +63,7 @@ new_certificate leaf -addext basicConstraints=critical,CA:FALSE
 use_ca() { edit_document '.addons[1].values = {ca_file: "\($work)/\($ca).crt", ca_key: "file:\($key).key"}' --arg work "$WORK" --arg ca "$1" --arg key "$2"; }
 use_ca site-ca leaf
 expect 2 flow cluster-up apply --part addons platform.yaml
+assert_stderr "does not belong"
 use_ca leaf leaf
 expect 2 flow cluster-up apply --part addons platform.yaml
 assert_stderr "may not sign"

@@ -40,9 +40,10 @@ exit \$status
 END
 chmod +x commands/zbx-send
 
+monitor() { PATH=$PWD/commands:$PATH bareplane monitor --host cp1 --commands "$PWD/commands" /etc/bareplane/agents/platform.json; }
 # run STATUS: one run of the timer.
 run() {
-  PATH=$PWD/commands:$PATH expect "$1" bareplane monitor --host cp1 --commands "$PWD/commands" /etc/bareplane/agents/platform.json
+  expect "$1" monitor
   rm -f returns-after
 }
 has_sent() { jq_check -s --arg title "$1" 'any(.key == "bareplane.problems" and (.value | contains($title)))' "$OUT"; }
@@ -51,7 +52,9 @@ run_until_message() { run 0 && has_messages 1 "$1"; }
 make_old() { touch -d '10 minutes ago' "$1"; }
 
 cut_off "$api_port"
-run 0 && run 0
+# Zabbix refuses the key until it has loaded its new hosts.
+within 60 monitor >/dev/null
+run 0
 make_old /run/bareplane-monitor/heartbeat
 run 0
 has_messages 0 'Zabbix does not' || fail "an API that was never reached is reported as an outage"

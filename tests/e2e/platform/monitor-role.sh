@@ -65,15 +65,16 @@ web index.php | grep -q 'name="password"' || fail "the web interface shows no lo
 for path in bareplane-backup conf/maintenance.inc.php setup.php; do
   ! web $path --fail 2>/dev/null | grep -qa -e PGDMP -e 'Configure DB' || fail "$path is open to all"
 done
+has_mail mail '^Problem: Test' >/dev/null || fail "the first run has sent no test message"
 expect 0 up plan
-proved "empty hosts get Zabbix 7.0 over TLS without a default password, and a second plan is empty"
+proved "empty hosts get Zabbix 7.0 over TLS without a default password, its test message arrives, and a second plan is empty"
 
 hosts off w2
 within 420 has_got '^Problem: .*w2'
 mails mail | jq_check -s 'all(.to == "oncall@shop.lan")' || fail "a mail has another recipient"
 proved "the mail about a dead worker arrives through the domain's mail exchanger"
 
-hosts exec mon1 sh -ec 'systemctl stop postgresql && cd /var/lib && cp -a postgresql kept && mount -t tmpfs -o size=700m disk postgresql &&
+hosts exec mon1 sh -ec 'systemctl stop "postgresql@*" postgresql && cd /var/lib && cp -a postgresql kept && mount -t tmpfs -o size=700m disk postgresql &&
   cp -a kept/. postgresql && systemctl start postgresql'
 within 60 sql 'SELECT 1'
 used_percent() { hosts exec mon1 df --output=pcent /var/lib/postgresql | tr -dc 0-9; }

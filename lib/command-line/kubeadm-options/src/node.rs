@@ -16,8 +16,8 @@ use platform::{Host, Platform};
 use process::{Retry, StopSignal};
 use records::{Action, Change};
 
-/// Size limit for a file; far above any key or policy.
-const MAX_FILE_BYTES: u64 = 4 << 20;
+/// Size limit for a file. The largest are the records that a backup has beside the keys.
+const MAX_FILE_BYTES: u64 = 64 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A host of the platform, with its files. The static pods are those at the time of opening or locking.

@@ -255,8 +255,7 @@ fn decode_cni(field: &Field) -> Option<Cni> {
 fn decode_network(field: &Field) -> Option<Network> {
     let mut keys = field.mapping()?;
     let cidrs = |f: &Field| f.list(Field::parse);
-    let dns_domain = keys.optional_or("dns_domain", defaults::dns_domain(), rules::domain);
-    let network = Network {
+    let mut network = Network {
         node_cidrs: keys
             .required("node_cidrs", |f| {
                 let cidrs: Vec<Cidr> = cidrs(f)?;
@@ -280,10 +279,11 @@ fn decode_network(field: &Field) -> Option<Network> {
         mtu: keys.optional_or("mtu", defaults::mtu(), |f| f.integer(1280..=65535)),
         domain: keys.optional("domain", rules::domain),
         api_name: keys.optional("api_name", rules::domain),
-        dns: keys.optional("dns", |f| crate::dns::decode(f, &dns_domain)),
-        dns_domain,
+        dns_domain: keys.optional_or("dns_domain", defaults::dns_domain(), rules::domain),
+        dns: None,
         proxy: keys.optional("proxy", operation::decode_proxy),
     };
+    network.dns = keys.optional("dns", |f| crate::dns::decode(f, &network.dns_domain));
     keys.finish();
     Some(network)
 }

@@ -107,7 +107,7 @@ fn reports_a_missing_role_unless_it_is_misspelt() {
     assert_eq!(
         problems,
         [
-            "line 24 column 25: hosts[2].roles[0]: `control-plan` is not one of: lb, control-plane, etcd, worker; did you mean `control-plane`?"
+            "line 24 column 25: hosts[2].roles[0]: `control-plan` is not one of: lb, control-plane, etcd, worker, monitor; did you mean `control-plane`?"
         ]
     );
     let workers_only_yaml = EXAMPLE.replace("[control-plane, etcd]", "[worker]");

@@ -129,6 +129,10 @@ fn invalid_infrastructure() -> Vec<(&'static str, Vec<Value>)> {
             "network.api_name",
             vec![json!("API"), json!("lb1"), json!("lb1.lab.example"), json!("10.77.0.100:6443")],
         ),
+        ("network.dns.forwarders", vec![json!([]), json!("10.77.0.53")]),
+        ("network.dns.forwarders[0]", vec![json!("dns.lan"), json!("10.77.0.53:x")]),
+        ("network.dns.zones.corp", vec![json!([]), json!("10.77.0.54")]),
+        ("network.dns.zones.corp[0]", vec![json!("dns.lan")]),
         ("network.dns_domain", vec![json!("Cluster.local"), json!("a..b"), json!("")]),
         ("load_balancing.vrid", vec![json!(0), json!(256), json!("51")]),
         ("load_balancing.advert_ms", vec![json!(0), json!(15), json!(40960), json!(0.1)]),
@@ -403,8 +407,8 @@ fn schema_and_man_page_cover_every_field() {
         assert!(schema_entry(&schema, &path).is_some(), "schemas/platform.json lacks {path}");
         let name = path.replace("hosts[2]", "hosts[]").replace("listeners[1]", "listeners[]");
         let name = name.trim_end_matches("[0]").trim_end_matches("[1]");
-        // A host's ssh is documented under the defaults, and the keys of labels, flags and claims are arbitrary.
-        let documented_parent = ["hosts[].ssh", "hosts[].labels", ".flags", ".required_claims"]
+        // A host's ssh is documented under the defaults, and the keys of labels, flags, claims and zones are arbitrary.
+        let documented_parent = ["hosts[].ssh", "hosts[].labels", ".flags", ".required_claims", ".zones"]
             .into_iter()
             .find_map(|parent| Some(&name[..name.find(parent)? + parent.len()]));
         assert!(

@@ -55,7 +55,7 @@ network:
   domain: lab.example
   api_name: api.lab.example
   dns_domain: lab.local
-  dns: {forwarders: ["10.77.0.53:53"], zones: {corp.example: ["10.77.0.54:5353"]}}
+  dns: {forwarders: ["10.77.0.53:53"], zones: {corp: ["10.77.0.54:5353"]}}
 load_balancing:
   vrid: 51
   advert_ms: 200

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
 use cli::{Context, Error, Input, StateArgs};
+use cluster_records::subject::{self, Subject};
 use http_client::{Response, Trust};
 use kube_options::KubeconfigArgs;
 use kubernetes::{Client, Config};
@@ -182,7 +183,9 @@ impl Survey<'_> {
         component: &str,
         mut attempts: impl Iterator<Item = Result<String, impl std::fmt::Display>>,
     ) -> Option<(String, String)> {
-        let target = format!("{component} on {}", self.host.name);
+        let target =
+            Subject::Component { component: subject::Component::Pod(component), host: &self.host.name }
+                .to_string();
         let page = attempts.next()?.or_else(|error| attempts.find_map(Result::ok).ok_or(error));
         let page = page.map_err(|error| {
             self.findings.push(no_response(&target, format!("it does not respond: {error}")));

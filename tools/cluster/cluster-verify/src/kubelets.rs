@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use cli::Context;
 use cluster_records::alarms::Origin;
+use cluster_records::subject::{Component, Subject};
 use kubernetes::{Client, Node};
 use records::Finding;
 
@@ -52,7 +53,8 @@ pub(crate) fn check(client: &Client, rates: &mut Rates, deadline: Instant) -> cl
     let shared = Mutex::new((rates, Vec::new()));
     let check_node = |node: &Node| {
         let page = client.metrics(&format!("{}/proxy/metrics", Node::path(&node.metadata.name)), deadline);
-        let target = format!("kubelet on {}", node.metadata.name);
+        let target =
+            Subject::Component { component: Component::Kubelet, host: &node.metadata.name }.to_string();
         let (rates, findings) = &mut *shared.lock().unwrap_or_else(PoisonError::into_inner);
         match page {
             Ok(page) => {

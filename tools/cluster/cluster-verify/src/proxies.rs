@@ -1,5 +1,6 @@
 //! Judges haproxy's queues, errors and limits.
 
+use cluster_records::subject::{Component, Subject};
 use records::Finding;
 
 use crate::checks::warning;
@@ -18,7 +19,9 @@ pub(crate) fn check(host: &str, statistics: &str, rates: &mut Rates) -> Vec<Find
         let [queued, queue_time_ms, sessions, limit, connection_errors, response_errors] =
             ["qcur", "qtime", "scur", "slim", "econ", "eresp"]
                 .map(|name| fields.get(name).and_then(|value| value.parse().ok()).unwrap_or(0.0));
-        let target = format!("haproxy {proxy}/{object} on {host}");
+        let name = format!("{proxy}/{object}");
+        let target =
+            Subject::Component { component: Component::Haproxy { proxy: Some(&name) }, host }.to_string();
         if queued > MAX_QUEUED || queue_time_ms > MAX_QUEUE_TIME_MS {
             findings.push(warning(
                 "proxy-queue",

@@ -456,6 +456,20 @@ mod tests {
         assert!(!platform.addons.is_empty() && platform.offsite().is_some());
     }
 
+    /// After a change of the template's versions, tests/slow-oracles/default-versions must pass again.
+    #[test]
+    fn the_versions_are_those_that_have_run_together() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/slow-oracles/default-versions.json");
+        let record: serde_json::Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap();
+        let cluster = platform::parse(&text).unwrap().cluster;
+
+        assert_eq!(record["kubernetes"], cluster.kubernetes);
+        assert_eq!(record["calico"], cluster.cni.unwrap().calico);
+        let containerd_minor = record["containerd"].as_str().unwrap().rsplit_once('.').unwrap().0;
+        assert_eq!(containerd_minor, cluster.runtime.unwrap().containerd);
+    }
+
     /// Beside the site's facts, the template chooses versions and sizes. None of them protects anything.
     #[test]
     fn the_required_keys_give_the_same_cluster() {

@@ -8,6 +8,7 @@
 //! ```console
 //! $ bareplane help restore --format json | jq -r '"\(.name): \(.package)"'
 //! cluster-restore: bareplane-cluster
+//! cluster-restore-volume: bareplane-cluster
 //! kubeadm-restore: bareplane-cluster
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
 //! bareplane: wrote new.yaml; edit it, then run: cluster-up plan new.yaml

@@ -26,7 +26,12 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_certificates_are_used();
     validator.check_limits_of_ports();
     for (index, addon) in platform.addons.iter().enumerate().filter(|(_, addon)| addon.is_chart()) {
-        validator.check_no_reference(&format!("addons[{index}].values"), &addon.values.clone().into());
+        let mut values = addon.values.clone();
+        // It goes to the issuer, not to the chart.
+        if addon.catalog_entry().is_some_and(|entry| entry.name == "cert-manager") {
+            values.remove("ca_key");
+        }
+        validator.check_no_reference(&format!("addons[{index}].values"), &values.into());
     }
 
     let mut dangers = problems.into_sorted();

@@ -64,7 +64,9 @@ fn each_key_has_an_edit() {
     };
     let keys = platform::key_classes().into_iter().map(|(key, _)| key);
     // These have no other valid value. The values of the add-ons by name are edited as a whole.
+    let unused = ["token", "ca_file"].map(|name| format!("cluster.backup.offsite.node_logins[].{name}"));
     let missing: Vec<_> = keys
+        .filter(|key| !unused.contains(key))
         .filter(|key| {
             !["version", "defaults.ssh.host"].contains(&key.as_str())
                 && !key.contains("].values.")

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use cluster_records::subject::ObjectRef;
 use kubernetes::{Condition, OwnerReference};
 use serde::Deserialize;
 
@@ -56,7 +57,8 @@ impl Metadata {
 
     /// Returns `NAMESPACE/KIND/NAME`, or `KIND/NAME` without a namespace.
     pub(super) fn target(&self, kind: &str) -> String {
-        format!("{}/{kind}/{}", self.namespace, self.name).trim_start_matches('/').to_owned()
+        let namespace = if self.namespace.is_empty() { None } else { Some(self.namespace.as_str()) };
+        ObjectRef { namespace, kind, name: &self.name }.to_string()
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster_records::alarms::{self, Origin};
+use cluster_records::subject::ObjectRef;
 use kubernetes::Condition;
 use records::Finding;
 use serde::Deserialize;
@@ -162,10 +163,10 @@ fn owner(pod: &Pod) -> String {
         return pod.metadata.target("pod");
     };
     let hash = pod.metadata.labels.template_hash.as_ref();
-    match hash.and_then(|hash| owner.name.strip_suffix(&format!("-{hash}"))) {
-        Some(deployment) => format!("{}/deployment/{deployment}", pod.metadata.namespace),
-        None => format!("{}/{}/{}", pod.metadata.namespace, owner.kind.to_lowercase(), owner.name),
-    }
+    let deployment = hash.and_then(|hash| owner.name.strip_suffix(&format!("-{hash}")));
+    let kind = if deployment.is_some() { "deployment".to_owned() } else { owner.kind.to_lowercase() };
+    let name = deployment.unwrap_or(&owner.name);
+    ObjectRef { namespace: Some(&pod.metadata.namespace), kind: &kind, name }.to_string()
 }
 
 fn registry_of(image: &str) -> &str {
@@ -303,7 +304,11 @@ impl PodIndex {
             (Some((cause, image)), _) => unready(
                 Symptom::Blocked,
                 &cannot_start(cause),
-                PULL_ERRORS.contains(&&*cause.reason).then(|| Origin::Registry(registry_of(image))),
+                Some(if PULL_ERRORS.contains(&&*cause.reason) {
+                    Origin::Registry(registry_of(image))
+                } else {
+                    Origin::Reason(&cause.reason)
+                }),
             ),
             (_, Some(cause)) if cause.reason == "SchedulingGated" => None,
             // It replaces a pod of that node, and the others have no room for it.
@@ -313,7 +318,7 @@ impl PodIndex {
                 unready(
                     Symptom::Unschedulable,
                     &cannot_start(cause),
-                    node.map(|(node, _)| Origin::DeadNode(node)),
+                    Some(node.map_or(Origin::Reason(&cause.reason), |(node, _)| Origin::DeadNode(node))),
                 )
             }
             _ if status.phase == "Pending" => unready(Symptom::NotReady, "has not started", None),

@@ -29,7 +29,7 @@ pub(crate) struct Args {
     /// Fill a new database from this dump
     #[arg(long, value_name = "FILE")]
     dump: Option<String>,
-    /// Let the server trust these CAs for mail, beside the system's
+    /// Let the server trust these CAs for mail, instead of the system's
     #[arg(long, value_name = "FILE")]
     mail_ca: Option<String>,
 }

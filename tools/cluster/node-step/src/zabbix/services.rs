@@ -39,16 +39,20 @@ fn units() -> Vec<String> {
 
 pub(super) fn ensure(step: &mut Step, secrets: &Secrets, mail_ca: &str) -> Result {
     let site = nginx_site(secrets);
+    // With a directory of CAs, the server ignores the system's.
+    let mut server = include_str!("../../templates/zabbix-server.conf").to_owned();
+    server += if mail_ca.is_empty() {
+        "SSLCALocation=/etc/ssl/certs\n"
+    } else {
+        "SSLCALocation=/etc/zabbix/bareplane-ca\n"
+    };
+
     let files = [
         (CERTIFICATE, secrets.certificate.as_str(), 0o644),
         (KEY, &secrets.key, 0o600),
         ("/etc/zabbix/bareplane-ca/mail.crt", mail_ca, 0o644),
         ("/etc/zabbix/zabbix.conf.php", include_str!("../../templates/zabbix.conf.php"), 0o644),
-        (
-            "/etc/zabbix/zabbix_server.conf.d/bareplane.conf",
-            include_str!("../../templates/zabbix-server.conf"),
-            0o644,
-        ),
+        ("/etc/zabbix/zabbix_server.conf.d/bareplane.conf", &server, 0o644),
         ("/etc/nginx/conf.d/bareplane-zabbix.conf", &site, 0o600),
     ];
 

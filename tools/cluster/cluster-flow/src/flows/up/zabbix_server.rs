@@ -127,9 +127,15 @@ fn dump_time(run: &mut Run, host: &Hosts) -> Outcome<Option<u64>> {
     Ok(time.trim().parse().ok())
 }
 
+/// Whether no run has finished the set-up of the server, which ends with its first dump.
+pub(super) fn is_new(run: &mut Run, hosts: &Hosts) -> Outcome<bool> {
+    let monitor = run.available(&hosts.monitors());
+    Ok(!monitor.is_empty() && dump_time(run, &monitor)?.is_none())
+}
+
 /// Fetches the control planes' newest dump, unless the server has made one itself, and so has its database.
 fn stage_dump(run: &mut Run, monitor: &Hosts) -> Outcome<Option<HostFile>> {
-    if dump_time(run, monitor)?.is_some() {
+    if !is_new(run, monitor)? {
         return Ok(None);
     }
 

@@ -92,10 +92,19 @@ impl Part<Up> for Monitoring {
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Secrets) -> Outcome {
+        let has_recipients =
+            run.platform().monitoring.as_ref().is_some_and(|settings| settings.notify.is_some());
+        let has_new_server = zabbix_server::is_new(run, hosts)?;
         converge(run, hosts, secrets, Verb::Apply)?;
-        if up.sends_test_alarm {
+
+        // Only a message shows that the mail server takes the mail of a new host.
+        if up.sends_test_alarm || (has_new_server && has_recipients) {
             notify(run, "test")?;
             test_direct_alarm(run, hosts)?;
+        }
+        if run.platform().monitor().is_some() {
+            zabbix_server::start_dumps(run, &run.available(hosts))?;
+            zabbix_server::print_login(run);
         }
         Ok(())
     }
@@ -146,10 +155,6 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
     sections::converge_agents(run, &hosts, SECTION, verb)?;
     if verb == Verb::Apply {
         await_values(run, &hosts)?;
-        if secrets.of_server.is_some() {
-            zabbix_server::start_dumps(run, &hosts)?;
-            zabbix_server::print_login(run);
-        }
     }
     Ok(())
 }
