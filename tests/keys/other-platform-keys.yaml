@@ -10,9 +10,9 @@ cluster:
     dir: /srv/backups
     keep: 9
     schedule: hourly
-    offsite: {url: /mnt/copies, recipients_file: /etc/copies.pub, keep: 5, node_logins: {cp1: {user: cp1, password: env:BACKUP_KEY}}}
+    offsite: {url: /mnt/copies, recipients_file: /etc/copies.pub, keep: 5}
 network: {node_cidrs: [192.0.2.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16,
-  dns: {forwarders: [192.0.2.53], zones: {corp.example: [192.0.2.54]}}}
+  dns: {forwarders: [192.0.2.53], zones: {corp: [192.0.2.54]}}}
 hosts:
   - {name: cp1, roles: [control-plane, worker], ip: 192.0.2.21, bmc: {address: 192.0.2.121, user: admin, legacy_ciphers: true}}
   - name: w1

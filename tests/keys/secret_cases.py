@@ -376,8 +376,9 @@ EXEMPT = {
     "the build gets its bytes, whatever they are": ["img-build --secret"],
     "another of our commands or kubectl writes it": [
         "kubeadm-init --credentials", "kubeadm-join --credentials", "kubeadm-join --secret", "kubeadm-renew --kubelet-credentials",
-        "runtime-config --registry-secrets",
+        "runtime-config --registry-secrets", "backup-store --keys", "node-step --mail-ca", "node-step --secrets",
     ],
+    "the document refuses it": [f"platform cluster.backup.offsite.node_logins.*.{name}" for name in ("ca_file", "token")],
     "it is passed on to repo-setup": ["kubeadm-upgrade --key", "kubeadm-upgrade --docker-key"],
     "it is passed on to nifi-flow": [f"pipeline nifi.{name}" for name in ("ca_file", "cert_file", "password", "token_file")],
     "it is passed on to record-clean": ["pipeline captures.*.rules.*.clean.*.hash.key"],

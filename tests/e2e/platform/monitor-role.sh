@@ -38,7 +38,7 @@ api() {
   web api_jsonrpc.php --json "$(jq -n --arg method "$1" --argjson params "$2" '{jsonrpc: "2.0", id: 1, $method, $params}')" \
     ${3:+--header "Authorization: Bearer $3"}
 }
-log_in() { api user.login "$(jq -n --arg password "$1" '{username: "Admin", $password}')" | jq -er .result; }
+log_in() { api user.login "$(jq -n --arg password "$1" '{username: "Admin", $password}')" | jq -r '.result // empty' | grep .; }
 has_got() { sleep 3 && has_mail mail "$1"; }
 sql() { hosts exec mon1 env --chdir=/ runuser -u postgres -- psql -qtAc "$1" zabbix; }
 
@@ -61,9 +61,11 @@ password=$(cat "$OPERATOR/admin-password")
 api apiinfo.version '{}' | jq_check '.result | startswith("7.0.")' >/dev/null || fail "this is not Zabbix 7.0"
 ! log_in zabbix >/dev/null || fail "the default password works"
 session=$(log_in "$password")
-web index.php | grep -q 'name="password"' || fail "the web interface shows no login"
+web index.php >page
+grep -q 'name="password"' page || fail "the web interface shows no login"
 for path in bareplane-backup conf/maintenance.inc.php setup.php; do
-  ! web $path --fail 2>/dev/null | grep -qa -e PGDMP -e 'Configure DB' || fail "$path is open to all"
+  web $path >page
+  ! grep -qa -e PGDMP -e 'Configure DB' page || fail "$path is open to all"
 done
 has_mail mail '^Problem: Test' >/dev/null || fail "the first run has sent no test message"
 expect 0 up plan
@@ -85,7 +87,7 @@ for round in $(seq 100); do
   sql "INSERT INTO history_text (itemid, clock, value) SELECT $round, n, repeat('x', 100000) FROM generate_series(1, 100) n; CHECKPOINT"
 done
 [ "$(used_percent)" -ge 87 ] || fail "the disk has not filled"
-api hostgroup.create '{"name": "made by hand"}' "$session" | jq_check .result || fail "the group was not created"
+api hostgroup.create '{"name": "made by hand"}' "$session" | jq_check .result >/dev/null || fail "the group was not created"
 hosts exec mon1 systemctl start bareplane-zabbix.service
 [ "$(used_percent)" -lt 70 ] || fail "the history still fills the disk"
 [ "$(sql 'SELECT count(*) FROM trends WHERE itemid = 1')" = 1 ] || fail "the trends went without need"

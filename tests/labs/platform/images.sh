@@ -48,14 +48,14 @@ push_programs() { add_programs root "${@:2}" && push_image "$1" "${2##*/}" root 
 # for_each_calico_image COMMAND: calls it with the name, the entry point and the directory of each image in $CALICO.
 for_each_calico_image() {
   local image
-  for image in $(sed -n 's/^ *image: //p' "$CALICO/calico.yaml" | sort -u); do
+  while read -r -u 4 image; do
     case $image in
       */node:*) "$1" "$image" start_runit "$CALICO/node" ;;
       */calico:*) IMAGE_USER=10001 "$1" "$image" /usr/bin/calico "$CALICO/calico" ;;
       */third-party-cni-plugins:*) "$1" "$image" /usr/local/bin/install-cni-plugins "$CALICO/third-party-cni-plugins" ;;
       *) die 2 "$image is no image of Calico 3.33" ;;
     esac
-  done
+  done 4< <(sed -n 's/^ *image: //p' "$CALICO/calico.yaml" | sort -u)
 }
 push_calico_image() { push_image "${1#*/}" "${@:2}"; }
 

@@ -11,7 +11,16 @@ const FULL_YAML: &str = include_str!("full.yaml");
 
 /// Returns invalid values for every field. The last item of a list represents all of its items.
 fn invalid_values() -> Vec<(&'static str, Vec<Value>)> {
-    [invalid_settings(), invalid_infrastructure()].concat()
+    [invalid_settings(), invalid_infrastructure(), invalid_dns()].concat()
+}
+
+fn invalid_dns() -> Vec<(&'static str, Vec<Value>)> {
+    vec![
+        ("network.dns.forwarders", vec![json!([]), json!("10.77.0.53")]),
+        ("network.dns.forwarders[0]", vec![json!("dns.lan"), json!("10.77.0.53:x")]),
+        ("network.dns.zones.corp", vec![json!([]), json!("10.77.0.54")]),
+        ("network.dns.zones.corp[0]", vec![json!("dns.lan")]),
+    ]
 }
 
 fn invalid_settings() -> Vec<(&'static str, Vec<Value>)> {
@@ -129,10 +138,6 @@ fn invalid_infrastructure() -> Vec<(&'static str, Vec<Value>)> {
             "network.api_name",
             vec![json!("API"), json!("lb1"), json!("lb1.lab.example"), json!("10.77.0.100:6443")],
         ),
-        ("network.dns.forwarders", vec![json!([]), json!("10.77.0.53")]),
-        ("network.dns.forwarders[0]", vec![json!("dns.lan"), json!("10.77.0.53:x")]),
-        ("network.dns.zones.corp", vec![json!([]), json!("10.77.0.54")]),
-        ("network.dns.zones.corp[0]", vec![json!("dns.lan")]),
         ("network.dns_domain", vec![json!("Cluster.local"), json!("a..b"), json!("")]),
         ("load_balancing.vrid", vec![json!(0), json!(256), json!("51")]),
         ("load_balancing.advert_ms", vec![json!(0), json!(15), json!(40960), json!(0.1)]),
