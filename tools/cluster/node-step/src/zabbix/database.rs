@@ -99,7 +99,7 @@ fn first_content(step: &Step, secrets: &Secrets) -> cli::Result<String> {
     ))
 }
 
-/// Gives `Admin` the token again if somebody has deleted or disabled it. Zabbix stores only its SHA-512.
+/// Recreates the API token of `Admin` if it was deleted or disabled. Zabbix stores only its SHA-512.
 fn ensure_token(step: &mut Step, secrets: &Secrets) -> Result {
     let checksum = step.feed(&["sha512sum"], &secrets.api_token)?;
     let hash = checksum.split(' ').next().unwrap_or_default();

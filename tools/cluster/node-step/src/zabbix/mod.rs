@@ -60,7 +60,7 @@ fn is_server(step: &Step) -> cli::Result<bool> {
     Ok(step.required_platform()?.monitor().is_some_and(|host| host.name == step.host))
 }
 
-/// Our directory is the first thing that an apply creates, so a server without it is somebody else's.
+/// Refuses a server that Bareplane did not install. An apply creates [`DIRECTORY`] before it installs anything.
 fn check_host(step: &Step) -> Result {
     if !step.has("apt-get") {
         let why = "the role monitor needs Debian's packages";
