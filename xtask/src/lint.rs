@@ -18,17 +18,17 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "flate2",
         &[
             "database",
-            "text-input",
+            "files",
             "lake",
             "log-tail",
             "nifi",
-            "java-app",
+            "app-files",
             "image-packages",
             "oci",
             "vulndb-build",
             "zabbix",
             "elastic",
-            "fluent",
+            "log-formats",
             "imagebuilder-render",
             "img-build",
         ],
@@ -40,9 +40,8 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "rustls",
         &[
             "connection",
-            "probe",
             "http-client",
-            "x509",
+            "pki",
             "database",
             "nosql-put",
             "fluent-in",
@@ -51,8 +50,8 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "redfish-metrics",
         ],
     ),
-    ("x509-parser", &["x509"]),
-    ("saphyr-parser", &["yaml-tree"]),
+    ("x509-parser", &["pki"]),
+    ("saphyr-parser", &["yaml"]),
     ("toml_edit", &["runtime-config", "advisories", "image-packages", "registry"]),
     (
         "memchr",
@@ -66,7 +65,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "log-parse",
             "kube-enrich",
             "journal-tail",
-            "fluent",
+            "log-formats",
             "tabular",
             "db-extract",
             "img-push",
@@ -74,9 +73,9 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("jiff", &["values", "record-clean", "cleaner", "event-windows", "pipeline", "log-lines", "bareplane"]),
     ("object", &["image-packages"]),
-    ("rawzip", &["image-packages", "java-app"]),
+    ("rawzip", &["image-packages", "app-files"]),
     ("parquet", &["lake", "tabular"]),
-    ("regex", &["pipeline", "cleaner", "log-lines", "log-masks", "log-parse", "ssm-params", "tag-watch"]),
+    ("regex", &["pipeline", "cleaner", "log-lines", "log-formats", "log-parse", "ssm-params", "tag-watch"]),
     ("foldhash", &["change-merge", "event-windows", "lake", "lake-query"]),
     ("jaq-core", &["jq"]),
     ("jaq-json", &["jq"]),
@@ -84,7 +83,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("jsonschema", &["cleaner"]),
     ("zip", &["nifi", "vulndb-build", "log-tail"]),
     ("cvss", &["advisories"]),
-    ("zstd", &["text-input", "lake", "oci", "fluent", "log-tail", "image-packages"]),
+    ("zstd", &["files", "lake", "oci", "log-formats", "log-tail", "image-packages"]),
     ("datafusion", &["lake-query"]),
     ("roxmltree", &["nifi", "xml"]),
 ];
@@ -101,7 +100,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("documents", &["records", "formats"]),
     ("clients", &["records", "formats"]),
     ("logic", &["records", "formats", "documents", "clients"]),
-    ("command-line", &["records", "formats", "documents", "clients"]),
+    ("command-line", &["records", "formats", "documents", "clients", "logic"]),
 ];
 
 /// Lists every violation of the workspace's rules.
@@ -128,8 +127,8 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
         }
         if package.is_tool() {
             check_command(package, workspace, &mut report);
-        } else if package.layer().is_some() && !opens_with_header(&package.directory.join("src/lib.rs")) {
-            report("src/lib.rs has no `//!` header".into());
+        } else if package.layer().is_some() || package.command().is_some() {
+            check_library(package, workspace, &mut report);
         }
     }
     test_targets::check_fuzz(workspace, &mut |message| violations.push(format!("fuzz-check: {message}")));
@@ -157,10 +156,6 @@ fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMu
         let dependency_layer =
             workspace.packages.iter().find(|p| p.name == *dependency).and_then(Package::layer);
         match dependency_layer {
-            // Crates of the logic layer must be independent of each other.
-            Some("logic") if layer == "logic" => report(format!("uses {dependency}, which is logic too")),
-            // The options of one logic crate are used only by commands that depend on that crate anyway.
-            Some("logic") if layer == "command-line" && package.name == format!("{dependency}-options") => {}
             Some(dependency_layer)
                 if dependency_layer != layer
                     && dependency_layer != "foundation"
@@ -175,6 +170,21 @@ fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMu
         }
     }
     check_restricted_dependencies(package, report);
+}
+
+/// Checks that a library has a header, and that one beside a command has no other user than that and the fuzz targets.
+fn check_library(package: &Package, workspace: &Workspace, report: &mut impl FnMut(String)) {
+    if !opens_with_header(&package.directory.join("src/lib.rs")) {
+        report("src/lib.rs has no `//!` header".into());
+    }
+
+    let Some(command) = package.command() else { return };
+    for user in &workspace.packages {
+        let is_allowed = user.name == command || user.name == "fuzz-check";
+        if !is_allowed && user.dependencies.contains(&package.name) {
+            report(format!("{} uses it too, so it belongs in lib/", user.name));
+        }
+    }
 }
 
 /// Lists the crates of `lib/records` that a package depends on, directly or not.

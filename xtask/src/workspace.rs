@@ -81,6 +81,11 @@ impl Package {
         (self.top_level_dir() == "lib").then(|| self.area())
     }
 
+    /// Returns the command that a library in `tools/AREA/COMMAND/lib` belongs to.
+    pub(crate) fn command(&self) -> Option<&str> {
+        if self.directory.ends_with("lib") { Some(self.area()) } else { None }
+    }
+
     /// Returns `lib` or `tools` for a crate two levels below one of them.
     fn top_level_dir(&self) -> &str {
         let name = self.directory.ancestors().nth(2).and_then(Path::file_name).and_then(|name| name.to_str());

@@ -3,7 +3,7 @@
 
 use advisories::Builder;
 use advisories::feed::{self, EntryContent, FeedEntry};
-use image_records::VulnerabilityFeed;
+use delivery_records::VulnerabilityFeed;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut feed_entries: Vec<FeedEntry> = feed::parse_osv_json(bytes).into_iter().collect();

@@ -4,7 +4,10 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Some(line_end) = bytes.iter().position(|byte| *byte == b'\n') else { return };
-    let Ok(schema) = avro_json::Schema::parse(&String::from_utf8_lossy(&bytes[..line_end]), &[]) else { return };
+    let Ok(schema) = typed_json::avro::Schema::parse(&String::from_utf8_lossy(&bytes[..line_end]), &[])
+    else {
+        return;
+    };
     let (data, mut json, mut datum) = (&bytes[line_end + 1..], Vec::new(), Vec::new());
     if schema.decode(&mut &data[..], &mut json).is_ok() {
         serde_json::from_slice::<&serde_json::value::RawValue>(&json).unwrap();

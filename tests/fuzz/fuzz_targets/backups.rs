@@ -5,7 +5,7 @@
 use std::io::Cursor;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    if let Ok(archive) = backup_archive::Archive::read(Cursor::new(bytes)) {
+    if let Ok(archive) = archive::backup::Archive::read(Cursor::new(bytes)) {
         assert!(archive.snapshot_range.end <= bytes.len() as u64);
     }
 });

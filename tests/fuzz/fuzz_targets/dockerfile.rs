@@ -1,7 +1,7 @@
 //! Fuzzes the parsers of Dockerfiles and ignore files.
 #![no_main]
 
-use dockerfile::{Dockerfile, Ignore, Variables};
+use app_files::dockerfile::{Dockerfile, Ignore, Variables};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let text = &*String::from_utf8_lossy(bytes);

@@ -2,7 +2,7 @@
 //! are valid rows, and a row encodes to one event.
 #![no_main]
 
-use fluent::{Chunk, EventParser, EventTime, Framer, Message, Mode, NdjsonRows, Response};
+use log_formats::fluent::{Chunk, EventParser, EventTime, Framer, Message, Mode, NdjsonRows, Response};
 
 const LIMIT_BYTES: usize = 1 << 20;
 
@@ -35,6 +35,6 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         let Ok(Message::Events(events)) = Message::parse(&encoded_chunk, LIMIT_BYTES) else { panic!() };
         let mut rows = NdjsonRows::new(EventTime::default());
         // An event that exceeds the nesting limit is rejected.
-        assert!(matches!(events.append_to(&mut rows), Ok(1) | Err(fluent::Error::TooDeep)));
+        assert!(matches!(events.append_to(&mut rows), Ok(1) | Err(log_formats::fluent::Error::TooDeep)));
     }
 });

@@ -3,7 +3,7 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
-    if let Some((address, mac)) = arp_ndp::frame::parse_claim(frame) {
+    if let Some((address, mac)) = balancer::arp_ndp::frame::parse_claim(frame) {
         assert!(mac.is_unicast() && !address.is_unspecified());
     }
 });

@@ -3,7 +3,7 @@
 
 use std::io::Read;
 
-use text_input::InputReader;
+use files::text::InputReader;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     // Compressed input may expand without such a bound.

@@ -1,7 +1,7 @@
 //! Fuzzes the readers of an application's archive, classes and settings: every listed entry exists, and no port is 0.
 #![no_main]
 
-use java_app::{Archive, Class, Settings, Variables};
+use app_files::java::{Archive, Class, Settings, Variables};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(archive) = Archive::parse(bytes) {

@@ -3,9 +3,9 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
-    if let Ok(report) = junit::parse(text) {
-        let reparsed_report =
-            junit::parse(&junit::write("suite", &report.cases)).expect("the written report parses");
+    if let Ok(report) = ci_reports::junit::parse(text) {
+        let reparsed_report = ci_reports::junit::parse(&ci_reports::junit::write("suite", &report.cases))
+            .expect("the written report parses");
         assert_eq!((reparsed_report.cases.len(), reparsed_report.mismatches.len()), (report.cases.len(), 0));
     }
 });

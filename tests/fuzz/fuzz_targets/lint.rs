@@ -3,6 +3,6 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = lint::parse(text);
+        let _ = ci_reports::lint::parse(text);
     }
 });

@@ -2,11 +2,12 @@
 #![no_main]
 
 use log_lines::{LogParser, Options, Patterns, Rule};
-use logging_records::LogLines;
+use monitoring_records::LogLines;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let (rule, lines) = data.split_at(data.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1));
-    let rule = std::str::from_utf8(rule).ok().and_then(|rule| Rule::new(rule.trim_end(), &Patterns::default()).ok());
+    let rule =
+        std::str::from_utf8(rule).ok().and_then(|rule| Rule::new(rule.trim_end(), &Patterns::default()).ok());
     let mut parser = LogParser::new(
         Options { rules: rule.into_iter().collect(), ..Options::default() },
         "2026-01-31T12:00:00Z",

@@ -1,11 +1,11 @@
 //! Fuzzes the Kubernetes manifest editor: it never panics, and the edited stream still parses.
 #![no_main]
 
-use manifests::{Editor, ResolvedDocument, objects};
-use yaml_edit::Stream;
+use yaml::edit::Stream;
+use yaml::manifests::{Editor, ResolvedDocument, objects};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let Ok(stream) = manifests::parse(text) else { return };
+    let Ok(stream) = yaml::manifests::parse(text) else { return };
     let mut editor = Editor::new(&stream);
     let label = [("app".to_owned(), "a: b".to_owned())];
     for document in &stream.documents {

@@ -2,7 +2,7 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|line: &str| {
-    if let Some(sample) = exposition::Sample::parse(line) {
+    if let Some(sample) = cli::exposition::Sample::parse(line) {
         assert!(line.starts_with(sample.name));
     }
 });

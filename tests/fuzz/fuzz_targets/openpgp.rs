@@ -2,11 +2,11 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    if let Ok(keyring) = openpgp::parse(bytes) {
+    if let Ok(keyring) = pki::openpgp::parse(bytes) {
         assert!(!keyring.keys.is_empty());
-        assert_eq!(openpgp::parse(&keyring.bytes).expect("the binary form parses").keys, keyring.keys);
+        assert_eq!(pki::openpgp::parse(&keyring.bytes).expect("the binary form parses").keys, keyring.keys);
         assert_eq!(
-            openpgp::parse(keyring.to_armoured().as_bytes()).expect("the armored form parses").keys,
+            pki::openpgp::parse(keyring.to_armoured().as_bytes()).expect("the armored form parses").keys,
             keyring.keys
         );
     }

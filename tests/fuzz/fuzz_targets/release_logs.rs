@@ -1,7 +1,7 @@
 //! Fuzzes the release log: a parsed log is written with the same events, and its last withdrawal holds.
 #![no_main]
 
-use release_log::{Action, Log, Timeline};
+use app_files::release_log::{Action, Log, Timeline};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(log) = Log::parse(&String::from_utf8_lossy(bytes)) else { return };

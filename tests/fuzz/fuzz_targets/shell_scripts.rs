@@ -3,7 +3,7 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let script = shell_script::parse(text);
+        let script = app_files::shell_script::parse(text);
         let length = text.chars().count();
         assert!(script.separators.is_sorted_by(|a, b| a.end < b.end));
         for separator in &script.separators {

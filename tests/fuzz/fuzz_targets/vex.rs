@@ -1,9 +1,9 @@
 //! Fuzzes the VEX parser, and the lookup of a vulnerability in a parsed document.
 #![no_main]
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::Bom;
-use vex::{ScannedImage, Vex};
+use sbom::vex::{ScannedImage, Vex};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(vex) = Vex::parse(bytes) else { return };

@@ -4,7 +4,7 @@
 #![no_main]
 
 use advisories::Database;
-use image_records::{Confidence, Package, PackageType};
+use delivery_records::{Confidence, Package, PackageType};
 
 libfuzzer_sys::fuzz_target!(|parts: (&[u8], &[u8])| {
     let file = tempfile::NamedTempFile::new().expect("a file");

@@ -2,11 +2,11 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    for document in yaml_tree::Tree::parse(text).documents {
+    for document in yaml::syntax::Tree::parse(text).documents {
         assert!(
             text.is_char_boundary(document.root.range.start)
                 && text.is_char_boundary(document.root.range.end)
         );
-        let _ = yaml_tree::expand_aliases(&document.root);
+        let _ = yaml::syntax::expand_aliases(&document.root);
     }
 });

@@ -189,7 +189,7 @@ fn read_sections(path: Option<PathBuf>) -> Result<Vec<(String, Settings)>, Failu
     let Some(path) = path else { return Ok(Vec::new()) };
     let bytes = files::read(&path, MAX_FILE_BYTES)
         .map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
-    let text = text_input::decode_text(&bytes).map_err(|error| error.to_string());
+    let text = files::text::decode_text(&bytes).map_err(|error| error.to_string());
     text.and_then(|text| ini::parse(&text))
         .map_err(|message| FailureReason::invalid("invalid", format!("{}: {message}", path.display())))
 }

@@ -19,6 +19,8 @@
 //! let error = service.call("ListTables", &serde_json::json!({})).unwrap_err();
 //! assert_eq!(error.retry_reason(), Some("network"));
 //! ```
+//!
+//! [`s3`] is the client of object stores.
 
 mod api;
 mod config;
@@ -33,6 +35,7 @@ mod msk;
 mod partition;
 mod query_protocol;
 mod response;
+pub mod s3;
 mod service;
 mod sign;
 mod source;

@@ -16,7 +16,10 @@
 //! assert!(route("10.0.0.7")?.is_none());
 //! # Ok::<(), connection::Error>(())
 //! ```
+//!
+//! [`probe`] builds such a check from these parts.
 
+pub mod probe;
 mod proxy;
 mod resolver;
 pub mod tls;
@@ -35,7 +38,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub enum Error {
     /// A certificate or key cannot be read.
     #[error(transparent)]
-    Certificate(#[from] x509::Error),
+    Certificate(#[from] pki::x509::Error),
     /// A fingerprint, server name or proxy URL is invalid.
     #[error("{message}")]
     Invalid {

@@ -47,10 +47,9 @@ mod sqlite;
 mod time;
 mod tls;
 mod url;
+mod url_text;
 mod wait;
 
-#[cfg(not(minimal_build))]
-#[doc(hidden)]
 pub use analytical::clickhouse_nested_to_json;
 pub use description::{Description, ReadKind};
 pub use error::{Error, Result};
@@ -68,4 +67,7 @@ pub use url::{
     ChannelBinding, Environment, Host, Keepalive, ParsedUrl, Server, TargetSession, Tls, TlsFiles, TlsMode,
     Url,
 };
+#[cfg(not(minimal_build))]
+#[doc(hidden)]
+pub use url_text::UrlText;
 pub use wait::WaitPolicy;

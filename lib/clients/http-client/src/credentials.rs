@@ -33,8 +33,8 @@ impl Token {
             Self::Login { user, password } => return Ok(basic_auth(user, password)),
             Self::File(path) => {
                 let invalid =
-                    |error: text_input::Error| files::Error::Io { path: path.clone(), source: error.into() };
-                text_input::decode_text(&files::read(path, MAX_TOKEN_BYTES)?).map_err(invalid)?
+                    |error: files::text::Error| files::Error::Io { path: path.clone(), source: error.into() };
+                files::text::decode_text(&files::read(path, MAX_TOKEN_BYTES)?).map_err(invalid)?
             }
         };
         Ok(format!("Bearer {}", token.trim()))

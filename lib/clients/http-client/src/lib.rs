@@ -44,9 +44,9 @@ pub use credentials::{Header, Token, basic_auth};
 pub use error::{Error, Result, io_error_code};
 pub use failover::ServerFailures;
 pub use json::{decode, decode_field};
-pub use quoting::percent_encode;
 pub use request::Request;
 pub use response::{BodyReader, Response};
+pub use values::quoting::percent_encode;
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

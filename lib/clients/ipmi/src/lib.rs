@@ -7,12 +7,15 @@
 //!
 //! The sensor data records (SDR) change only with the hardware and take longer to read than everything else,
 //! so [`SdrCache`] keeps them for the next run. A failing sensor does not affect the readings of the others.
+//!
+//! [`event`] decodes the records of the event log, and the traps that carry them.
 
 mod bmc;
 mod chassis;
 mod cipher;
 mod conversion;
 mod error;
+pub mod event;
 mod lan;
 mod local;
 mod login;

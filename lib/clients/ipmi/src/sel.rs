@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::event::{SelEntry, SelRecord};
 use data_encoding::HEXLOWER;
-use ipmi_event::{SelEntry, SelRecord};
 use monitoring_records::{HardwareEvent, Health, Metric};
 use serde::{Deserialize, Serialize};
 

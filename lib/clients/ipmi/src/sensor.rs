@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::event::{lookup_state, sensor_type_name};
 use fault::FaultKind;
-use ipmi_event::{lookup_state, sensor_type_name};
 use monitoring_records::{Health, Metric, Thresholds};
 
 use crate::bmc::{Bmc, NETFN_SENSOR};

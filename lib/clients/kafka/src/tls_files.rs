@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use fault::{FailureReason, Fault};
+use pki::x509::{Bundle, Chain, PrivateKey};
 use rdkafka::ClientConfig;
-use x509::{Bundle, Chain, PrivateKey};
 
 use crate::{Error, Result};
 
@@ -33,7 +33,7 @@ pub(crate) fn inline(config: &ClientConfig) -> Result<ClientConfig> {
     if let (Some(path), Some(key_path), None) = (file(CERTIFICATE), file(KEY), config.get("ssl.key.password"))
     {
         let bundle = Bundle::read(path).map_err(|error| failure(CERTIFICATE, &error))?;
-        let key = x509::read_file(key_path, PrivateKey::parse).map_err(|error| failure(KEY, &error))?;
+        let key = pki::x509::read_file(key_path, PrivateKey::parse).map_err(|error| failure(KEY, &error))?;
         let chain = Chain::for_key(bundle.certificates, &key).map_err(|error| failure(KEY, &error))?;
         replace(CERTIFICATE, chain.with_unrelated().to_pem());
         replace(KEY, key.to_pem());

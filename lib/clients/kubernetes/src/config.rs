@@ -260,7 +260,7 @@ fn identity(user: &AuthInfo) -> Checked<(Option<Identity>, Option<SystemTime>)> 
     let key_data = user.client_key_data.as_ref().map(ExposeSecret::expose_secret);
     match (certificate, load_pem("client-key", key_data, user.client_key.as_deref())?) {
         (Some(certificate), Some(key)) => {
-            let chain = x509::parse_certificates(&certificate)
+            let chain = pki::x509::parse_certificates(&certificate)
                 .map_err(|error| format!("the client certificate: {error}"))?;
             Ok((Some(Identity::from_pem(&certificate, &key)), chain.first().map(|leaf| leaf.not_after)))
         }

@@ -38,7 +38,7 @@ pub(crate) fn load(paths: &[PathBuf], context: Option<&str>) -> Result<Context> 
 
 pub(crate) fn read(path: &Path) -> Result<Kubeconfig> {
     let bytes = files::read(path, yaml::MAX_BYTES)?;
-    let text = text_input::decode_text(&bytes).map_err(|error| Error::config(error.to_string()))?;
+    let text = files::text::decode_text(&bytes).map_err(|error| Error::config(error.to_string()))?;
     parse(&text, path.parent().unwrap_or(Path::new("")))
 }
 

@@ -100,7 +100,7 @@ impl Plugin {
         let key = config.rustls_client_config()?.client_auth_cert_resolver.resolve(&[], &[]);
         let key = key.ok_or("it printed neither a token nor a certificate")?;
         let expires_at =
-            key.cert.first().and_then(|leaf| Some(x509::Certificate::from_der(leaf).ok()?.not_after));
+            key.cert.first().and_then(|leaf| Some(pki::x509::Certificate::from_der(leaf).ok()?.not_after));
         Ok(Session::Certificate { identity: key.into(), expires_at })
     }
 

@@ -131,7 +131,7 @@ pub enum SchemaSource {
 
 #[derive(Clone, Debug)]
 enum Writer {
-    Avro(avro_json::Schema),
+    Avro(typed_json::avro::Schema),
     Protobuf(protobuf::MessageType),
 }
 

@@ -21,11 +21,11 @@ pub(crate) fn split(bytes: &[u8]) -> Option<(u32, &[u8])> {
 /// for the first type.
 pub(crate) fn read_indexes(payload: &mut &[u8], indexes: &mut Vec<usize>) -> Option<()> {
     indexes.clear();
-    match avro_json::read_long(payload).ok()? {
+    match typed_json::avro::read_long(payload).ok()? {
         0 => indexes.push(0),
         count @ 1..=MAX_INDEXES => {
             for _ in 0..count {
-                indexes.push(avro_json::read_long(payload).ok()?.try_into().ok()?);
+                indexes.push(typed_json::avro::read_long(payload).ok()?.try_into().ok()?);
             }
         }
         _ => return None,
@@ -42,7 +42,7 @@ pub(crate) fn prefix(id: u32, indexes: &[usize]) -> Vec<u8> {
         _ => [indexes.len()]
             .iter()
             .chain(indexes)
-            .for_each(|number| avro_json::write_count(*number, &mut prefix)),
+            .for_each(|number| typed_json::avro::write_count(*number, &mut prefix)),
     }
     prefix
 }

@@ -2,7 +2,7 @@
 //!
 //! A [`Decoder`] turns keys and values in Confluent's wire format into JSON, and passes on all others. An
 //! [`Encoder`] does the reverse for one subject. Both get their schemas from a [`Registry`], once for each ID.
-//! Commands use them through the crate `schema-registry-options`.
+//! Commands get both from the options in `kafka_options::schemas`.
 //!
 //! An [`Error`] tells a bad message, which the caller may reject, from a registry that cannot be used, which must
 //! never cost a message.
@@ -10,9 +10,8 @@
 mod decoder;
 mod encoder;
 mod frame;
-#[cfg(minimal_build)]
-#[path = "no_protobuf.rs"]
-mod protobuf;
+#[cfg_attr(minimal_build, path = "no_protobuf.rs")]
+pub mod protobuf;
 mod registry;
 
 use std::fmt;
@@ -21,9 +20,29 @@ pub use decoder::{Decoded, Decoder};
 pub use encoder::{Encoder, SchemaFile, SchemaSource};
 use fault::{FailureReason, Fault, FaultKind};
 pub use frame::is_framed;
-#[cfg(not(minimal_build))]
-use protobuf_json as protobuf;
 pub use registry::Registry;
+use streaming_records::SourceColumns;
+
+/// The encoders for one topic. Without one, that part of a message is written as it is.
+#[derive(Clone, Debug, Default)]
+pub struct Encoders {
+    /// The encoder of keys.
+    pub key: Option<Encoder>,
+    /// The encoder of values.
+    pub value: Option<Encoder>,
+}
+
+/// The reason to reject a value for which [`is_framed`] holds, if there is no registry.
+pub const NEEDS_REGISTRY: &str = "not JSON but a value of a schema registry; use --schema-registry URL";
+
+/// Returns the columns of the value that was decoded last; for Debezium's envelope, those of its rows.
+pub fn columns(decoder: &Decoder) -> Option<SourceColumns> {
+    let columns = decoder
+        .columns()?
+        .into_iter()
+        .map(|(name, column_type)| (name, column_type.to_string(), column_type.logical_type()));
+    Some(SourceColumns::new(columns))
+}
 
 /// The reason that a message was not decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Replaces `protobuf-json` in the demo's minimal build, which reads no topics.
+//! Replaces the module `protobuf` in the demo's minimal build, which reads no topics.
 
 use fault::FailureReason;
 use typed_json::{Columns, ValueError};

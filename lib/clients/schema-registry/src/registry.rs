@@ -75,7 +75,7 @@ struct ErrorBody {
 
 #[derive(Debug)]
 pub(crate) enum Codec {
-    Avro(avro_json::Schema),
+    Avro(typed_json::avro::Schema),
     Protobuf(protobuf::Schema),
     Json,
 }
@@ -91,7 +91,9 @@ impl Codec {
         match schema_type {
             SchemaType::Avro => {
                 let texts: Vec<&str> = references.map(|(_, text)| text).collect();
-                avro_json::Schema::parse(text, &texts).map(Self::Avro).map_err(|error| error.to_string())
+                typed_json::avro::Schema::parse(text, &texts)
+                    .map(Self::Avro)
+                    .map_err(|error| error.to_string())
             }
             SchemaType::Protobuf => protobuf::Schema::parse(text, &references.collect::<Vec<_>>())
                 .map(Self::Protobuf)

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use host_records::HostEntry;
+use records::HostEntry;
 
 /// Returns the arguments for a session without a terminal, followed by `extra_options` (`NAME=VALUE`).
 pub fn batch_args(connect_timeout: Duration, accept_new: bool, extra_options: Vec<String>) -> Vec<OsString> {

@@ -1,7 +1,7 @@
 //! Builds the command line for the remote shell: quoting, placeholders and the timeout wrapper.
 
-use host_records::HostEntry;
-use quoting::shell_word;
+use records::HostEntry;
+use values::quoting::shell_word;
 
 /// Replaces placeholders such as `{name}` with the host's values. `{{` is a literal brace; templates of other
 /// tools, such as `{{.Names}}` or `{{ item }}`, are kept.

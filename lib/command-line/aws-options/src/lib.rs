@@ -11,7 +11,10 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! [`change`] has what the commands that change an account share.
 
+pub mod change;
 mod client;
 
 use std::path::PathBuf;

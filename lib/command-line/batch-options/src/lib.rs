@@ -14,7 +14,7 @@ use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
 use process::StopSignal;
 use serde::Serialize;
-use units::{Size, Span};
+use values::units::{Size, Span};
 
 pub use batch_spool::Spool;
 pub use loss::{LastLoss, load_or_reset, take_loss};

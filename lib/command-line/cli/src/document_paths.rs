@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use fault::SecretFiles;
 
-use crate::message::warn_once;
+use crate::warn_once;
 use crate::{Input, Result};
 
 const MAX_COMPARED_BYTES: u64 = 1 << 20;

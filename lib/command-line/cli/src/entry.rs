@@ -216,13 +216,14 @@ fn build_command<A: Parser>(tool: &Tool, argv: &[OsString]) -> Command {
 /// An option whose hyphens a mail or chat program has turned into a dash would be taken for an operand.
 fn refuse_pasted_options(argv: &[OsString]) -> Result<()> {
     let arguments = argv.iter().take_while(|argument| *argument != "--");
-    let pasted =
-        arguments.filter_map(|argument| argument.to_str()).find(|text| typography::is_pasted_option(text));
+    let pasted = arguments
+        .filter_map(|argument| argument.to_str())
+        .find(|text| values::typography::is_pasted_option(text));
     let Some(argument) = pasted else { return Ok(()) };
 
     // The value may be a secret.
     let option = argument.split(|c: char| c == '=' || c.is_whitespace()).next().unwrap_or_default();
-    let hint = typography::hint(argument).unwrap_or_default();
+    let hint = values::typography::hint(argument).unwrap_or_default();
     Err(Error::invalid("reading arguments", format!("`{option}` has a typographic character")).hint(hint))
 }
 

@@ -11,9 +11,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use fault::Fault;
+use files::text::{ForeignFormat, InputReader};
 use process::{InterruptibleReader, StopSignal};
 use serde::de::DeserializeOwned;
-use text_input::{ForeignFormat, InputReader};
 
 use crate::{Context, Error, Result, wrong_input};
 
@@ -44,7 +44,7 @@ impl Input {
         let context = format!("reading {self}");
         let utf8_bytes =
             read_limited(InputReader::text(self.open().context(&context)?), limit_bytes, &context)?;
-        text_input::decode_text(&utf8_bytes).context(context)
+        files::text::decode_text(&utf8_bytes).context(context)
     }
 
     /// Reads and parses a user-written document, such as the platform document.

@@ -36,6 +36,7 @@ mod clock_args;
 mod document_paths;
 mod empty;
 mod entry;
+pub mod exposition;
 mod header;
 mod host;
 mod input;
@@ -49,7 +50,6 @@ mod reject_args;
 mod rejects;
 mod resumable_file;
 mod schema;
-mod secret;
 mod short_help;
 mod state;
 mod steps;
@@ -74,19 +74,20 @@ pub use document_paths::default_platform;
 #[doc(hidden)]
 pub use embed_schemas::schemas;
 pub use entry::{Tool, main, main_with};
+pub use fault::log::{info, verbose, warn, warn_once, warn_with_hint};
 pub use fault::{Context, Error, normalize_message};
+pub use files::secret::{
+    read_required_secret, read_secret, read_secret_bytes, read_secret_text, read_shared_password,
+};
 pub use host::host_name;
 pub use input::{Input, Records};
-pub use message::{info, verbose, warn, warn_finding, warn_missing_fields, warn_once, warn_with_hint};
+pub use message::{warn_finding, warn_missing_fields};
 pub use metrics::{MetricFamily, MetricsArgs, skip_metrics};
 pub use out::Out;
 pub use progress::Progress;
 pub use reject_args::RejectArgs;
 pub use rejects::RejectWriter;
 pub use resumable_file::ResumableFile;
-pub use secret::{
-    read_required_secret, read_secret, read_secret_bytes, read_secret_text, read_shared_password,
-};
 pub use state::{StateArgs, quarantine_state};
 pub use steps::StepReporter;
 pub use suggestion::{alternatives, mistyped, option_hint};

@@ -1,10 +1,10 @@
 //! Messages on standard error: one line each, or one JSON object each.
 
-use std::collections::BTreeSet;
 use std::io::Write;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
+use fault::log::{Level, warn};
 use ndjson::FieldNameChecker;
 use process::InterruptibleWriter;
 use records::Finding;
@@ -26,6 +26,7 @@ static LOG_SETTINGS: OnceLock<LogSettings> = OnceLock::new();
 
 pub(crate) fn init(settings: LogSettings) {
     let _ = LOG_SETTINGS.set(settings);
+    fault::log::set_logger(print);
 }
 
 /// Whether a person wants to read about a run that goes well.
@@ -38,36 +39,14 @@ pub(crate) fn tool_and_input_records() -> Option<(&'static str, Schemas)> {
     LOG_SETTINGS.get().map(|settings| (settings.tool, settings.reads))
 }
 
-/// Logs a detail on standard error, only with `--verbose`.
-pub fn verbose(message: impl AsRef<str>) {
-    if LOG_SETTINGS.get().is_some_and(|settings| settings.is_verbose) {
-        log("info", message.as_ref(), None);
-    }
-}
-
-/// Logs a routine message, such as the closing counts, on standard error, unless `--quiet` is given.
-pub fn info(message: impl AsRef<str>) {
-    if !LOG_SETTINGS.get().is_some_and(|settings| settings.is_quiet) {
-        log("info", message.as_ref(), None);
-    }
-}
-
-/// Logs a warning on standard error, for a problem that does not stop the run.
-pub fn warn(message: impl AsRef<str>) {
-    log("warning", message.as_ref(), None);
-}
-
-/// Logs a warning with a hint on how to fix the problem.
-pub fn warn_with_hint(message: impl AsRef<str>, hint: impl AsRef<str>) {
-    log("warning", message.as_ref(), Some(hint.as_ref()));
-}
-
-/// Like [`warn_with_hint`], but only the first time that this process has this message.
-pub fn warn_once(message: impl AsRef<str>, hint: impl AsRef<str>) {
-    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let is_new = LOGGED.lock().unwrap_or_else(PoisonError::into_inner).insert(message.as_ref().to_owned());
-    if is_new {
-        warn_with_hint(message, hint);
+/// Prints a message of [`fault::log`], unless the options hide its level.
+fn print(level: Level, message: &str, hint: Option<&str>) {
+    let Some(settings) = LOG_SETTINGS.get() else { return };
+    match level {
+        Level::Verbose if settings.is_verbose => log("info", message, hint),
+        Level::Info if !settings.is_quiet => log("info", message, hint),
+        Level::Warning => log("warning", message, hint),
+        Level::Verbose | Level::Info => {}
     }
 }
 

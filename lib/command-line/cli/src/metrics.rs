@@ -46,7 +46,7 @@ impl MetricsArgs {
     /// Fails if the file cannot be written.
     pub fn write_families(&self, families: &[MetricFamily]) -> Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
-        let mut page = exposition::MetricsPage::new(exposition::Format::Prometheus);
+        let mut page = crate::exposition::MetricsPage::new(crate::exposition::Format::Prometheus);
         for MetricFamily { name, help, values } in families {
             page.add_family(
                 name,

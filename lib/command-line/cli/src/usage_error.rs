@@ -21,7 +21,7 @@ pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], er
     // For unknown words, clap's tips go by resemblance.
     let tip =
         tip.filter(|_| !matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand));
-    let typography_hint = typography::hint(&message).map(str::to_owned);
+    let typography_hint = values::typography::hint(&message).map(str::to_owned);
     let invocation = Invocation::scan(command, argv);
     let example = || {
         let name = [&[command.get_name().to_owned()], &invocation.subcommands[..]].concat().join(" ");

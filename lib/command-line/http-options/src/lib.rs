@@ -13,8 +13,11 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! [`metrics_server`] is the other direction: it serves the page of `--listen`.
 
 mod api_client;
+pub mod metrics_server;
 mod proxy;
 mod tls;
 mod urls;

@@ -57,7 +57,8 @@ impl TlsArgs {
         }
         match &self.ca_file {
             Some(path) => {
-                let bundle = x509::Bundle::read(path).context("reading the certificates of --ca-file")?;
+                let bundle =
+                    pki::x509::Bundle::read(path).context("reading the certificates of --ca-file")?;
                 if let Some(damage) = bundle.damage() {
                     cli::warn_once(
                         format!("{}: {damage}", path.display()),

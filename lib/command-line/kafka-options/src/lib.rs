@@ -1,5 +1,15 @@
 //! Command-line options for connecting to Kafka. [`BrokerArgs`] combines them with the pipeline document into
 //! a client configuration.
+//!
+//! [`schemas`] has the options for a schema registry, [`rejects`] writes the bad rows of a sink, and [`progress`] shows
+//! how far a sink has come.
+
+#[cfg(not(minimal_build))]
+pub mod progress;
+#[cfg(not(minimal_build))]
+pub mod rejects;
+#[cfg(not(minimal_build))]
+pub mod schemas;
 
 use std::path::Path;
 use std::time::Instant;

@@ -8,6 +8,10 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! [`kubeadm`] has the options of the commands that run kubeadm on a node.
+
+pub mod kubeadm;
 
 use std::env;
 use std::io::{self, IsTerminal};

@@ -169,6 +169,14 @@ impl Access<'_> {
         Store::from_url(url, options.transpose()?).context(context)
     }
 
+    /// Opens the Iceberg tables of a lake in a pipeline document.
+    ///
+    /// # Errors
+    /// As [`Location::of_step`] and [`Self::open_catalog`].
+    pub fn open_step(&self, lake: &pipeline::Lake) -> cli::Result<Catalog> {
+        self.open_catalog(&Location::of_step(lake)?)
+    }
+
     /// Opens the Iceberg tables of a location.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use connection::tls::Fingerprint;
 use fault::{Locate, SecretFiles, SecretRef};
-use host_records::BmcEntry;
+use records::BmcEntry;
 use snmp::{AuthProtocol, PrivacyProtocol};
 use yaml::{Field, MappingReader, Problem, Problems};
 

@@ -55,12 +55,12 @@ impl MetricOutputArgs {
     }
 
     /// Returns the exposition format of the output; `None` if the output is records.
-    fn exposition_format(&self) -> Option<exposition::Format> {
+    fn exposition_format(&self) -> Option<cli::exposition::Format> {
         match self.form {
-            OutputFormat::Openmetrics => Some(exposition::Format::OpenMetrics),
-            OutputFormat::Prometheus => Some(exposition::Format::Prometheus),
+            OutputFormat::Openmetrics => Some(cli::exposition::Format::OpenMetrics),
+            OutputFormat::Prometheus => Some(cli::exposition::Format::Prometheus),
             OutputFormat::Json | OutputFormat::Text => {
-                (self.out.is_some() || self.listen.is_some()).then_some(exposition::Format::Prometheus)
+                (self.out.is_some() || self.listen.is_some()).then_some(cli::exposition::Format::Prometheus)
             }
         }
     }
@@ -73,7 +73,7 @@ impl MetricOutputArgs {
         let cache = self.cache.get_or_init(|| Arc::new(PageCache::new(format)));
         if let Some(address) = self.listen.filter(|_| is_first_call) {
             let cache = Arc::clone(cache);
-            metrics_server::spawn(address, cache.format, move |target| {
+            http_options::metrics_server::spawn(address, cache.format, move |target| {
                 target.is_none_or(|name| cache.has_target(name)).then(|| cache.render(target))
             })?;
         }

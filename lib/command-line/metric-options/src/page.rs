@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use exposition::{Format, MetricsPage};
+use cli::exposition::{Format, MetricsPage};
 use monitoring_records::{Metric, PART_HEALTH, PART_INFO, Scrape, Thresholds};
 
 /// The help texts of the families that all collectors write.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use cli::{Error, Input, Result};
-use host_records::HostEntry;
+use records::HostEntry;
 use serde_json::Value;
 
 use crate::{TargetLogin, logins};

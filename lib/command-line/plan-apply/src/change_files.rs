@@ -39,7 +39,7 @@ fn apply_command_line(tool: &str, args: &[String]) -> String {
     for arg in args {
         let arg = if arg == "check" { replacement.take().unwrap_or(arg) } else { arg };
         command.push(' ');
-        command.push_str(&quoting::shell_word(arg));
+        command.push_str(&values::quoting::shell_word(arg));
     }
     if replacement.is_some() { format!("{tool} apply") } else { command }
 }
@@ -110,7 +110,7 @@ pub fn undo(tree: &FileTree, id: Option<u64>, out: &mut Out) -> Result {
             Ok(Answer::No)
         }
         Err(TransactionError::OtherHost(host)) => {
-            let hint = format!("if this is the same host, add --host {}", quoting::shell_word(&host));
+            let hint = format!("if this is the same host, add --host {}", values::quoting::shell_word(&host));
             cli::warn_with_hint(format!("undoing: {}", TransactionError::OtherHost(host)), hint);
             StepReporter::new(out).failed("undo", "other-target")?;
             Ok(Answer::No)

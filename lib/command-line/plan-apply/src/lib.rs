@@ -10,14 +10,13 @@
 //! change.
 
 mod change_files;
-mod node_lock;
 pub mod objects;
 mod remaining;
 mod root_args;
 mod subcommand;
 
 pub use change_files::{apply, check, plan, plan_report, recover, undo};
-pub use node_lock::NodeLock;
+pub use file_transaction::NodeLock;
 pub use objects::{DesiredObject, JournalArgs, ObjectServer, RefusedChange, ServerIdentity, is_superset};
 pub use remaining::{report_remaining, verify};
 pub use root_args::{FileUndoArgs, KeepArgs, RootArgs};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use units::Span;
+use values::units::Span;
 use values::wildcard::{self, Syntax};
 use yaml::Field;
 

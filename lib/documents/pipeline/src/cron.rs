@@ -62,7 +62,7 @@ fn normalize(text: &str) -> Result<String, String> {
         let field = &FIELDS[index];
         let CronField { name, min, max, .. } = field;
         field.normalize(index, &part.to_ascii_uppercase()).ok_or_else(|| {
-            let part = units::excerpt(part);
+            let part = values::units::excerpt(part);
             format!(
                 "`{part}` is not a valid {name}: use *, {min}-{max}, steps such as */5, lists with commas"
             )

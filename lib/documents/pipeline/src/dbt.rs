@@ -1,7 +1,7 @@
 //! The dbt project that runs on the copies in a warehouse.
 
 use serde::Serialize;
-use units::Span;
+use values::units::Span;
 use yaml::Field;
 
 use crate::engines::Unsupported;

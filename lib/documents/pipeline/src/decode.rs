@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use units::Span;
+use values::units::Span;
 use yaml::{Field, MappingReader};
 
 use crate::expressions::{Aggregate, Partition};

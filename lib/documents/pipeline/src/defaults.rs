@@ -1,6 +1,6 @@
 //! The default values of omitted keys, shared by the decoder and the JSON Schema.
 
-use units::{Size, Span};
+use values::units::{Size, Span};
 
 pub(crate) fn partitions() -> u32 {
     1

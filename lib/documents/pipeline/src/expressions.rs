@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 pub use fault::SecretRef;
 use serde::{Serialize, Serializer};
-use units::excerpt;
+use values::units::excerpt;
 
 /// An aggregate over the rows of a window: `count`, `sum(amount)`, `quantile(amount,0.99)`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
-use units::excerpt;
+use values::units::excerpt;
 
 /// The path of a field: top-level (`country`), nested (`meta.country`), or an RFC 6901 JSON Pointer
 /// (`/meta/country`), which allows names that contain a dot.

@@ -56,7 +56,7 @@ pub use secret_files::map_url_files;
 pub use step::{Step, StepKind};
 pub use topic_step::TopicStep;
 pub use transform::Transform;
-pub use units::{Size, Span};
+pub use values::units::{Size, Span};
 pub use workload::{Nifi, Pods, Workload};
 pub use yaml::{MAX_BYTES, Problem};
 pub use zone::{UnknownZone, Weekday, Zone};

@@ -5,7 +5,7 @@ mod sinks;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use units::{Size, Span};
+use values::units::{Size, Span};
 
 pub use self::sinks::{
     Lake, LoadMode, Nosql, NosqlKind, OnEmpty, Roll, Sink, TableFormat, UnknownSink, Warehouse,

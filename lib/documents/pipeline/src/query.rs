@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde::Serialize;
 use serde_json::{Value, json};
-use units::Span;
+use values::units::Span;
 use yaml::Field;
 
 use crate::decode::{decode_named_entries, decode_time_unit};

@@ -92,7 +92,7 @@ fn map_url(url: &mut String, locate: Locate) {
     } else {
         *url = map_url_files(url, |path| {
             let located = locate(path);
-            if located == path { located } else { quoting::percent_encode(&located, "/") }
+            if located == path { located } else { values::quoting::percent_encode(&located, "/") }
         });
     }
 }

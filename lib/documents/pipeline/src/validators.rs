@@ -1,7 +1,7 @@
 //! Decoders that validate single values of the document, such as names and URLs.
 
 use fault::SecretRef;
-use units::Span;
+use values::units::Span;
 use yaml::Field;
 
 use crate::zone::Zone;

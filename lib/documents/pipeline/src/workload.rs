@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use units::Size;
+use values::units::Size;
 use yaml::Field;
 
 use crate::decode::{decode_named_entries, names_or_empty};

@@ -37,7 +37,7 @@ pub struct UnknownZone {
 
 impl fmt::Display for UnknownZone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no time zone `{}`", units::excerpt(&self.name))
+        write!(f, "no time zone `{}`", values::units::excerpt(&self.name))
     }
 }
 

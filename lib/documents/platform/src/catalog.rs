@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use host_records::ChangeClass::{self, Downtime, Impossible, Rolling};
+use records::ChangeClass::{self, Downtime, Impossible, Rolling};
 use serde_json::Value;
 
 use crate::{Addon, KeyChange, Listener, Platform};

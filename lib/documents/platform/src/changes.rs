@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use host_records::ChangeClass;
+use records::ChangeClass;
 use serde_json::{Map, Value, json};
 
 use crate::Platform;
@@ -46,7 +46,7 @@ macro_rules! classes {
                 let _lists_all_fields = |Self { $($($field: _,)+)+ $($derived: _)? }: &Self| ();
                 vec![$($($crate::changes::Key::new(
                     stringify!($field),
-                    host_records::ChangeClass::$class,
+                    records::ChangeClass::$class,
                     |section: &Self| &section.$field,
                 ),)+)+]
             }
@@ -59,7 +59,7 @@ macro_rules! whole_values {
     ($($type:ty),+) => { $(impl Keys for $type {})+ };
 }
 whole_values!(std::net::SocketAddr);
-whole_values!(bool, u8, u16, u32, String, IpAddr, Ipv4Addr, Ipv6Addr, cidr::Cidr, Map<String, Value>);
+whole_values!(bool, u8, u16, u32, String, IpAddr, Ipv4Addr, Ipv6Addr, values::cidr::Cidr, Map<String, Value>);
 whole_values!(crate::Encap, crate::Failover, crate::Swap, crate::CheckMode, crate::Role, crate::BmcKind);
 whole_values!(crate::Taint, crate::PortRange, crate::Selinux, crate::KubeletCertificates, crate::PodSecurity);
 whole_values!(crate::alerting::WebhookFormat, crate::AuditLevel, crate::EncryptionProvider);

@@ -12,7 +12,7 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use cidr::Cidr;
+use values::cidr::Cidr;
 use yaml::{Field, MappingReader};
 
 use crate::check::dangers::{KAFKA_LOGIN, OFFSITE};
@@ -266,10 +266,10 @@ fn decode_network(field: &Field) -> Option<Network> {
             })
             .unwrap_or_default(),
         bmc_cidrs: keys.optional_or("bmc_cidrs", Vec::new(), cidrs),
-        pod_cidr: keys.optional("pod_cidr", |f| decode_cidr(f, cidr::Family::V4)),
-        pod_cidr6: keys.optional("pod_cidr6", |f| decode_cidr(f, cidr::Family::V6)),
-        service_cidr: keys.optional("service_cidr", |f| decode_cidr(f, cidr::Family::V4)),
-        service_cidr6: keys.optional("service_cidr6", |f| decode_cidr(f, cidr::Family::V6)),
+        pod_cidr: keys.optional("pod_cidr", |f| decode_cidr(f, values::cidr::Family::V4)),
+        pod_cidr6: keys.optional("pod_cidr6", |f| decode_cidr(f, values::cidr::Family::V6)),
+        service_cidr: keys.optional("service_cidr", |f| decode_cidr(f, values::cidr::Family::V4)),
+        service_cidr6: keys.optional("service_cidr6", |f| decode_cidr(f, values::cidr::Family::V6)),
         node_mask: keys.optional_or("node_mask", defaults::node_mask(), |f| f.integer(1..=32)),
         node_mask6: keys.optional_or("node_mask6", defaults::node_mask6(), |f| f.integer(1..=128)),
         vips: keys.optional_or("vips", Vec::new(), |f| f.list(rules::address)),
@@ -289,11 +289,11 @@ fn decode_network(field: &Field) -> Option<Network> {
 }
 
 /// Decodes a network that must be of the given address family.
-fn decode_cidr(field: &Field, family: cidr::Family) -> Option<Cidr> {
+fn decode_cidr(field: &Field, family: values::cidr::Family) -> Option<Cidr> {
     let cidr: Cidr = field.parse()?;
     if cidr.family() != family {
         let key = field.path().rsplit('.').next().unwrap_or_default().trim_end_matches('6');
-        let correct_key = if family == cidr::Family::V4 { format!("{key}6") } else { key.to_owned() };
+        let correct_key = if family == values::cidr::Family::V4 { format!("{key}6") } else { key.to_owned() };
         field.report_with_hint(
             format!("{cidr} is an {} network", cidr.family()),
             format!("write it under `{correct_key}`"),

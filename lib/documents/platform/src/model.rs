@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
-use cidr::{Cidr, Family};
 use serde::Serialize;
+use values::cidr::{Cidr, Family};
 
 use crate::changes::classes;
 use crate::node_groups::NodeGroup;

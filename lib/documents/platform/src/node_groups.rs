@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use host_records::HostEntry;
+use records::HostEntry;
 use serde::{Serialize, Serializer};
 
 use crate::changes::classes;

@@ -4,8 +4,8 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::Path;
 
-use cidr::Cidr;
 use serde::{Serialize, Serializer};
+use values::cidr::Cidr;
 
 use crate::changes::classes;
 use crate::model::Platform;

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use cidr::Cidr;
 use serde::Serialize;
+use values::cidr::Cidr;
 
 use crate::changes::classes;
 use crate::{Platform, PortRange, Role, host_and_port};

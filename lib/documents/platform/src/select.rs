@@ -14,7 +14,7 @@ use std::str::FromStr;
 
 use values::wildcard;
 
-use host_records::HostEntry;
+use records::HostEntry;
 
 pub use self::unmatched::{Risk, UnmatchedTerm};
 use crate::Role;

@@ -342,7 +342,7 @@ impl crate::Platform {
 
     /// Returns the name of the Zabbix host that has the problems of the whole cluster.
     pub fn zabbix_cluster_host(&self) -> String {
-        host_records::cluster_host_name(&self.cluster.name)
+        records::cluster_host_name(&self.cluster.name)
     }
 
     /// Returns the host that polls the BMCs; `None` without monitoring or BMCs.

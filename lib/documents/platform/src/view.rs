@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use host_records::{BmcEntry, HostEntry, SshEntry};
+use records::{BmcEntry, HostEntry, SshEntry};
 
 use crate::model::{BmcKind, Host, Platform};
 

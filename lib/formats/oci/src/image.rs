@@ -102,16 +102,16 @@ impl Image {
 
     /// Builds the `image` output record, or returns `None` for a root file system directory. `target` is the
     /// location as the user wrote it, and `tags` are the image's names at that location.
-    pub fn to_record(&self, target: &str, tags: &[String]) -> Option<image_records::Image> {
+    pub fn to_record(&self, target: &str, tags: &[String]) -> Option<delivery_records::Image> {
         let (manifest, config, descriptor) =
             (self.manifest.as_ref()?, self.config.as_ref()?, self.manifest_descriptor.as_ref()?);
-        let layer_record = |(blob, diff_id): (&Descriptor, &Digest)| image_records::ImageLayer {
+        let layer_record = |(blob, diff_id): (&Descriptor, &Digest)| delivery_records::ImageLayer {
             digest: blob.digest.to_string(),
             diff_id: diff_id.to_string(),
             size_bytes: blob.size,
             media_type: blob.media_type.clone(),
         };
-        Some(image_records::Image {
+        Some(delivery_records::Image {
             target: target.to_owned(),
             digest: self.digest.as_ref().map(Digest::to_string),
             config_digest: manifest.config.digest.to_string(),

@@ -10,8 +10,8 @@
 
 use std::io::{self, BufRead, Read};
 
-pub(crate) use tar_header::BLOCK_BYTES;
-use tar_header::{GID, MODE, SIZE, TYPE_FLAG, UID, until_nul};
+pub(crate) use archive::tar_header::BLOCK_BYTES;
+use archive::tar_header::{GID, MODE, SIZE, TYPE_FLAG, UID, until_nul};
 
 use crate::sparse::{self, SparseMap};
 use crate::{Error, Result};
@@ -162,7 +162,7 @@ impl<I: TarInput> TarReader<I> {
         self.path.clear();
         match name.or(extensions.long_path).or(extensions.path) {
             Some(path) => self.path.extend_from_slice(&path),
-            None => tar_header::append_path(header, &mut self.path),
+            None => archive::tar_header::append_path(header, &mut self.path),
         }
         self.link.clear();
         let link = extensions.long_link.or(extensions.link);
@@ -206,7 +206,7 @@ impl<I: TarInput> TarReader<I> {
                 _ => Ok(None),
             };
         }
-        if !tar_header::is_intact(&header) {
+        if !archive::tar_header::is_intact(&header) {
             return Err(malformed_tar("has an invalid header"));
         }
         Ok(Some(header))
@@ -243,7 +243,7 @@ impl<I: TarInput> TarReader<I> {
 
     fn start_content(&mut self, size: u64) {
         self.unread_content_bytes = size;
-        self.padding = tar_header::padding_bytes(size);
+        self.padding = archive::tar_header::padding_bytes(size);
     }
 
     fn skip_remaining(&mut self) -> Result<()> {
@@ -343,7 +343,7 @@ pub(crate) fn parse_decimal(text: &[u8]) -> Option<u64> {
 }
 
 pub(crate) fn parse_numeric(field: &[u8]) -> Result<u64> {
-    tar_header::parse_number(field).ok_or_else(|| malformed_tar("has an invalid number"))
+    archive::tar_header::parse_number(field).ok_or_else(|| malformed_tar("has an invalid number"))
 }
 
 pub(crate) fn malformed_tar(reason: &str) -> Error {

@@ -95,7 +95,7 @@ impl WriterState {
         if copied_bytes != size {
             return Err(Error::Truncated(name.to_owned()));
         }
-        let padding = usize::try_from(tar_header::padding_bytes(size)).unwrap_or(0);
+        let padding = usize::try_from(archive::tar_header::padding_bytes(size)).unwrap_or(0);
         writer.write_all(&[0; BLOCK_BYTES][..padding])?;
         self.end_offset = writer.pos;
         Ok(())
@@ -124,6 +124,6 @@ impl Write for PositionedWriter<'_> {
 /// so that equal images produce identical archives.
 pub(crate) fn ustar_header(name: &str, size: u64) -> Result<[u8; BLOCK_BYTES]> {
     let mode = if name.ends_with('/') { 0o755 } else { 0o644 };
-    tar_header::encode(name, mode, size, 0)
+    archive::tar_header::encode(name, mode, size, 0)
         .ok_or_else(|| Error::Unsupported(format!("{name}: too long for a tar file")))
 }

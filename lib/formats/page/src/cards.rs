@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use plot::escape_xml;
+use crate::plot::escape_xml;
 
 use crate::cell_format::{colour_class, to_html};
 use crate::labels::label;

@@ -36,12 +36,12 @@ pub(crate) fn to_html(cell: &Cell, with_day: bool) -> String {
         if is_advisory(word) {
             format!("<a href=\"https://osv.dev/vulnerability/{word}\">{word}</a>")
         } else {
-            plot::escape_xml(word)
+            crate::plot::escape_xml(word)
         }
     };
     match cell {
         Cell::Empty => String::new(),
-        Cell::Number(text) => plot::group_thousands(text),
+        Cell::Number(text) => crate::plot::group_thousands(text),
         Cell::Time(time_us) => format_time(*time_us, with_day),
         Cell::Text(text) | Cell::TimeText(_, text) | Cell::Nested(text) => text
             .lines()
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn colours_only_status_fields() {
-        let column = |name: &str| Column { name: name.into(), kind: plot::ColumnKind::Text };
+        let column = |name: &str| Column { name: name.into(), kind: crate::plot::ColumnKind::Text };
         let failed_cell = Cell::Text("failed".into());
         assert_eq!(
             (colour_class(&column("state"), &failed_cell), colour_class(&column("task"), &failed_cell)),

@@ -2,6 +2,8 @@
 //!
 //! [`Page::read`] groups lines of JSON into sections with typed columns, and [`Page::render`] gives each a table and
 //! perhaps a chart. All text of the records is escaped.
+//!
+//! [`plot`] draws the charts, as SVG or as text.
 
 mod cards;
 mod cell_format;
@@ -9,6 +11,7 @@ mod labels;
 mod nested;
 mod page;
 mod part;
+pub mod plot;
 mod summary;
 
 /// The sections of a page.
@@ -29,7 +32,7 @@ impl Page {
     /// # Errors
     /// As [`Page::read`].
     pub fn of_rows(
-        heading: page_records::PagePart,
+        heading: streaming_records::PagePart,
         lines: &[u8],
         time_columns: &[String],
     ) -> Result<Self, String> {

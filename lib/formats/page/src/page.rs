@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use page_records::ChartKind;
-use plot::{ChartData, ChartType, ColumnKind, Value, escape_xml, group_thousands};
+use crate::plot::{ChartData, ChartType, ColumnKind, Value, escape_xml, group_thousands};
 use records::Status;
+use streaming_records::ChartKind;
 
 use crate::labels::label;
 use crate::part::{Cell, Column, Part};
@@ -60,7 +60,7 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
         }
         body += "</section>\n";
     }
-    Ok(plot::html_page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape_xml(title))))
+    Ok(crate::plot::html_page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape_xml(title))))
 }
 
 fn heading_of(part: &Part) -> String {
@@ -125,7 +125,7 @@ fn row_count_label(rows: usize) -> String {
     if rows == 1 { "1 row".to_owned() } else { format!("{} rows", group_thousands(&rows.to_string())) }
 }
 
-fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
+fn render_chart(part: &Part, drawing: ChartKind) -> crate::plot::Result<String> {
     let day_micros = |cell: &Cell| match cell {
         Cell::Text(text) => Some(i64::from(values::time::parse_days(text)?) * values::time::MICROS_PER_DAY),
         _ => None,
@@ -140,7 +140,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     }
     let mut rows = ChartData::new(
         "",
-        columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect(),
+        columns.iter().map(|column| crate::plot::Column::new(&column.name, column.kind)).collect(),
     );
     let chart_value = |(cell, column): (&Cell, &Column)| match cell {
         Cell::Empty => Value::Null,

@@ -1,7 +1,7 @@
 //! Groups NDJSON records into page parts with typed columns.
 
 use ndjson::Value;
-use page_records::PagePart;
+use streaming_records::PagePart;
 use values::time;
 
 use crate::nested;
@@ -22,7 +22,7 @@ pub(crate) struct Part {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    pub(crate) kind: plot::ColumnKind,
+    pub(crate) kind: crate::plot::ColumnKind,
 }
 
 /// The value of one field in a row.
@@ -167,7 +167,7 @@ impl Part {
         let mut row = vec![Cell::Empty; self.columns.len()];
         for (name, cell) in fields {
             let col = self.columns.iter().position(|column| column.name == name).unwrap_or_else(|| {
-                self.columns.push(Column { name, kind: plot::ColumnKind::Text });
+                self.columns.push(Column { name, kind: crate::plot::ColumnKind::Text });
                 row.push(Cell::Empty);
                 row.len() - 1
             });
@@ -281,11 +281,11 @@ impl Part {
             }
             let all_cells = |predicate: fn(&Cell) -> bool| cells.clone().all(predicate);
             self.columns[col].kind = match () {
-                () if all_cells(|cell| matches!(cell, Cell::Number(_))) => plot::ColumnKind::Number,
+                () if all_cells(|cell| matches!(cell, Cell::Number(_))) => crate::plot::ColumnKind::Number,
                 () if all_cells(|cell| matches!(cell, Cell::Time(_) | Cell::TimeText(..))) => {
-                    plot::ColumnKind::Time
+                    crate::plot::ColumnKind::Time
                 }
-                () => plot::ColumnKind::Text,
+                () => crate::plot::ColumnKind::Text,
             };
         }
     }
@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(parts[0].rows[1], [Cell::Number("2.50".into()), Cell::Text("1".into())]);
         assert_eq!(
             (parts[0].columns[0].kind, parts[1].columns[0].kind),
-            (plot::ColumnKind::Number, plot::ColumnKind::Time)
+            (crate::plot::ColumnKind::Number, crate::plot::ColumnKind::Time)
         );
     }
 
@@ -339,7 +339,7 @@ mod tests {
             parts.iter().map(|part| (&*part.heading.title, part.rows.len())).collect::<Vec<_>>(),
             [("One", 2), ("None", 0)]
         );
-        assert_eq!(parts[0].columns[0].kind, plot::ColumnKind::Text);
+        assert_eq!(parts[0].columns[0].kind, crate::plot::ColumnKind::Text);
         assert!(read_parts(b"{\"x\":1}\n{\"x\":").unwrap_err().starts_with("line 2: column "));
         assert!(read_parts(b"{\"record\":\"page-part\",\"titel\":\"x\"}").unwrap_err().contains("titel"));
     }

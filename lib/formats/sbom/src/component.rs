@@ -1,7 +1,7 @@
 //! Converts between package records and the format-independent package data of an SBOM: URL, location and
 //! properties.
 
-use image_records::{Confidence, Package, PackageLayer, PackageType, UnreadableFile};
+use delivery_records::{Confidence, Package, PackageLayer, PackageType, UnreadableFile};
 use serde::{Deserialize, Serialize};
 
 use crate::{Bom, Purl, Runtime, ownership, release};

@@ -1,6 +1,6 @@
 //! `CycloneDX`: writes version 1.6 as JSON, and reads all versions as JSON or XML.
 
-use image_records::{Package, PackageList, UnreadableFile};
+use delivery_records::{Package, PackageList, UnreadableFile};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -11,6 +11,8 @@
 //! assert_eq!(sbom::read(&sbom::cyclonedx(&bom, None))?, bom);
 //! # Ok::<(), sbom::Error>(())
 //! ```
+//!
+//! [`vex`] reads the statements that say whether a vulnerability affects those packages.
 
 mod component;
 mod cyclonedx;
@@ -21,14 +23,15 @@ mod release;
 mod runtime;
 mod spdx;
 mod syft;
+pub mod vex;
 
 use std::io::Read as _;
 
+use delivery_records::{Package, PackageList};
 use fault::{Fault, FaultKind};
-use image_records::{Package, PackageList};
+use files::text::{ForeignFormat, InputReader};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
-use text_input::{ForeignFormat, InputReader};
 
 pub use cyclonedx::write as cyclonedx;
 pub use envelope::unwrap_envelopes;

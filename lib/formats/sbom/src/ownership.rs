@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 
 /// Sets the owner of each language package that is in a directory of the distribution, if a distribution
 /// package has the corresponding name and the same upstream version.

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use image_records::PackageType;
-use quoting::percent_encode;
+use delivery_records::PackageType;
+use values::quoting::percent_encode;
 
 /// A parsed package URL with percent-decoded components.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

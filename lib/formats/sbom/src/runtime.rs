@@ -1,6 +1,6 @@
 //! The runtimes and servers that are recognized outside of any package manager.
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 
 /// A runtime or server that images commonly unpack or compile instead of installing a package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Parses Syft's native JSON format.
 
-use image_records::{PackageLayer, PackageList, UnreadableFile};
+use delivery_records::{PackageLayer, PackageList, UnreadableFile};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Tests that SBOMs round-trip without loss, and that documents from Trivy and Syft are parsed correctly.
 
+use delivery_records::{Confidence, Package, PackageLayer, PackageList, PackageType, UnreadableFile};
 use fault::{Fault, FaultKind};
-use image_records::{Confidence, Package, PackageLayer, PackageList, PackageType, UnreadableFile};
 use proptest::prelude::*;
 use sbom::{Bom, Purl, cyclonedx, read, release_id, spdx};
 

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::io::{self, ErrorKind, Read};
 
 use apache_avro::Codec;
-use avro_json::Schema;
 use typed_json::Columns;
+use typed_json::avro::Schema;
 
 use crate::Error;
 
@@ -127,7 +127,7 @@ fn read_long(input: &mut impl Read) -> io::Result<i64> {
     while bytes.last().is_none_or(|byte| *byte >= 0x80) && bytes.len() < 10 {
         bytes.extend(read_array::<1>(input)?);
     }
-    avro_json::read_long(&mut &bytes[..]).map_err(damaged)
+    typed_json::avro::read_long(&mut &bytes[..]).map_err(damaged)
 }
 
 fn read_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {

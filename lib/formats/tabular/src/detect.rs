@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use text_input::{Encoding, ForeignFormat, InputReader};
+use files::text::{Encoding, ForeignFormat, InputReader};
 
 use crate::source::{Replay, Source};
 use crate::{Error, Format, csv};
@@ -34,7 +34,7 @@ impl Format {
 /// Fails if reading fails, or if the input is a workbook.
 pub(crate) fn binary_format<S: Source>(input: &mut Replay<S>) -> io::Result<Option<(Format, bool)>> {
     let mut head = read_magic(input.peek())?;
-    let is_compressed = text_input::detect_compression(&head).is_some();
+    let is_compressed = files::text::detect_compression(&head).is_some();
     if is_compressed {
         head = read_magic(InputReader::text(input.peek()))?;
     }

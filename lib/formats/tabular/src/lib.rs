@@ -24,10 +24,10 @@ use std::{fmt, io};
 
 pub use csv::{CsvOptions, DateOrder, DecimalMark, DeclaredType};
 use fault::{Fault, FaultKind, HintedError};
+pub use files::text::Encoding;
 pub use invalid_row::InvalidRow;
 pub use reader::RowReader;
 pub use source::Source;
-pub use text_input::Encoding;
 pub use typed_json::{ColumnType, Columns};
 
 /// A format of rows.

@@ -3,7 +3,7 @@
 use std::io::{self, Read, Seek};
 use std::time::Duration;
 
-use text_input::InputReader;
+use files::text::InputReader;
 use typed_json::Columns;
 
 use crate::avro_file::AvroConverter;

@@ -3,7 +3,10 @@
 //! The forms are those of db-extract(1). Numbers keep all their digits, and NaN and the infinities are text.
 //! Bytes are Base64, and text that is not UTF-8 is `{"b64":"…"}`. A timestamp with a zone is RFC 3339 in UTC;
 //! one without a zone stays without. [`mod@write`] produces the forms, and [`parse`] reads them back exactly.
+//!
+//! [`avro`] converts between those forms and Avro's binary encoding.
 
+pub mod avro;
 pub mod parse;
 pub mod write;
 

@@ -16,11 +16,19 @@
 //! assert_eq!(values::number::canonical("7.0"), "7");
 //! assert_eq!(values::parse_boolean("yes"), Some(true));
 //! ```
+//!
+//! [`units`] and [`cidr`] add sizes and networks. [`quoting`] and [`unit_file`] keep a value text in a shell, a URL or a
+//! systemd unit, and [`typography`] recognises the quotes and dashes of word processors.
 
 mod address;
+pub mod cidr;
 mod duration;
 pub mod number;
+pub mod quoting;
 pub mod time;
+pub mod typography;
+pub mod unit_file;
+pub mod units;
 pub mod wildcard;
 
 pub use address::{Address, AddressError};

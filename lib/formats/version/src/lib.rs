@@ -40,7 +40,7 @@ mod semver;
 
 use std::cmp::Ordering;
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 
 use semver::Semver;
 

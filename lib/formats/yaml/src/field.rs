@@ -227,7 +227,7 @@ impl<'a> Field<'a> {
     fn problem(&self, message: String, hint: Option<String>) -> Problem {
         let (line, column) = (self.node.line, self.node.column);
         let typography_hint = || match &self.node.value {
-            Value::Text(text) => typography::hint(text).map(str::to_owned),
+            Value::Text(text) => values::typography::hint(text).map(str::to_owned),
             _ => None,
         };
         let hint = hint.or_else(typography_hint);

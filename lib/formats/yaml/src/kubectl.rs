@@ -13,8 +13,8 @@ mod scalar;
 
 use std::collections::HashSet;
 
+use crate::syntax::{Node, Tree, expand_aliases};
 use serde_json::{Map, Value};
-use yaml_tree::{Node, Tree, expand_aliases};
 
 use crate::parse::{finish, problem, syntax_problem};
 use crate::{Problem, Problems};
@@ -54,7 +54,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Document>, Vec<Problem>> {
 
 fn convert(node: &Node, problems: &Problems) -> Value {
     let report = |node: &Node, message| problems.push(problem((node.line, node.column), "", message, None));
-    if let yaml_tree::Value::List(items) = &node.value {
+    if let crate::syntax::Value::List(items) = &node.value {
         return items.iter().map(|item| convert(item, problems)).collect();
     }
     if let Some(text) = node.text() {

@@ -22,18 +22,25 @@
 //! let errors = problems.into_sorted();
 //! assert_eq!(errors[0].to_string(), "line 2 column 1: prot: unknown key; did you mean `port`?");
 //! ```
+//!
+//! All of this builds on [`syntax`], the tree of any YAML text. [`edit`] changes such a text in place, and [`manifests`]
+//! finds the containers and labels of Kubernetes objects in it.
 
+pub mod edit;
 mod explain;
 mod field;
 pub mod kubectl;
+pub mod manifests;
 mod parse;
 mod problem;
 mod protection;
 mod scalar;
 mod suggest;
+pub mod syntax;
 mod tree;
 mod write;
 
+pub use crate::syntax::MAX_DEPTH;
 pub use explain::DocumentKind;
 pub use field::{Field, MappingReader};
 pub use parse::{MAX_BYTES, parse, parse_all, parse_with_limit};
@@ -42,7 +49,6 @@ pub use protection::{Protection, add_protection_hints, refuse_empty_protections}
 pub use suggest::closest;
 pub use tree::{Entry, Node, Value};
 pub use write::{flow_scalar, write};
-pub use yaml_tree::MAX_DEPTH;
 
 // Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]

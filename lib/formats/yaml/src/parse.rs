@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use yaml_tree::{ErrorKind, MAX_DEPTH, Tree, line_at};
+use crate::syntax::{ErrorKind, MAX_DEPTH, Tree, line_at};
 
 use crate::problem::{Problem, Problems};
 use crate::scalar;
@@ -66,11 +66,11 @@ pub(crate) fn finish<T>(value: T, problems: Problems, last: Option<Problem>) -> 
     if problems.is_empty() { Ok(value) } else { Err(problems) }
 }
 
-fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
-    let report = |node: &yaml_tree::Node, path: &str, message: &str, hint| {
+fn convert(node: &crate::syntax::Node, path: &str, problems: &Problems) -> Node {
+    let report = |node: &crate::syntax::Node, path: &str, message: &str, hint| {
         problems.push(problem((node.line, node.column), path, message.to_owned(), hint));
     };
-    if node.anchor_id > 0 || matches!(node.value, yaml_tree::Value::Alias(_)) {
+    if node.anchor_id > 0 || matches!(node.value, crate::syntax::Value::Alias(_)) {
         // Aliases can expand a small document enormously, and make error positions ambiguous.
         report(node, path, "anchors (&) and aliases (*) are not supported", Some("write the value out"));
     }
@@ -80,14 +80,14 @@ fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
     refuse_pasted(node, path, problems);
 
     let value = match &node.value {
-        yaml_tree::Value::Scalar(text, yaml_tree::Style::Plain) => scalar::resolve_plain(text),
-        yaml_tree::Value::Scalar(text, _) => Value::Text(text.clone()),
-        yaml_tree::Value::Alias(_) => Value::Null,
-        yaml_tree::Value::List(items) => {
+        crate::syntax::Value::Scalar(text, crate::syntax::Style::Plain) => scalar::resolve_plain(text),
+        crate::syntax::Value::Scalar(text, _) => Value::Text(text.clone()),
+        crate::syntax::Value::Alias(_) => Value::Null,
+        crate::syntax::Value::List(items) => {
             let items = items.iter().enumerate();
             Value::List(items.map(|(n, item)| convert(item, &format!("{path}[{n}]"), problems)).collect())
         }
-        yaml_tree::Value::Map(pairs) => {
+        crate::syntax::Value::Map(pairs) => {
             let (mut entries, mut seen_keys) = (Vec::new(), HashSet::new());
             for (key, value) in pairs {
                 let Some(name) = key.text().filter(|_| !key.has_anchor_or_tag()) else {
@@ -110,9 +110,11 @@ fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
 }
 
 /// A value in typographic quotes is valid YAML, but keeps those quotes, and so never matches anything.
-fn refuse_pasted(node: &yaml_tree::Node, path: &str, problems: &Problems) {
-    let Some(text) = node.plain_text().filter(|text| typography::is_pasted_value(text)) else { return };
-    let message = typography::hint(text).unwrap_or_default().to_owned();
+fn refuse_pasted(node: &crate::syntax::Node, path: &str, problems: &Problems) {
+    let Some(text) = node.plain_text().filter(|text| values::typography::is_pasted_value(text)) else {
+        return;
+    };
+    let message = values::typography::hint(text).unwrap_or_default().to_owned();
     let hint = "type it again; if the character is part of the text, put the text in \"straight\" quotes";
     problems.push(problem((node.line, node.column), path, message, Some(hint)));
 }
@@ -122,7 +124,7 @@ fn explained_syntax_problem(tree: &Tree, text: &str) -> Option<Problem> {
     let mut problem = syntax_problem(tree)?;
     let mut lines = text.lines().skip((problem.line as usize).saturating_sub(2)).take(2);
     if problem.hint.is_none() {
-        problem.hint = lines.find_map(typography::hint).map(str::to_owned);
+        problem.hint = lines.find_map(values::typography::hint).map(str::to_owned);
     }
     Some(problem)
 }
@@ -134,15 +136,15 @@ pub(crate) fn syntax_problem(tree: &Tree) -> Option<Problem> {
     for _ in 0..error.depth {
         if let Some((key, value)) = node.and_then(|node| node.entries().last()) {
             (node, path) = (Some(value), join_path(&path, key.text().unwrap_or("?")));
-        } else if let Some([earlier @ .., last]) = node.map(yaml_tree::Node::items) {
+        } else if let Some([earlier @ .., last]) = node.map(crate::syntax::Node::items) {
             (node, path) = (Some(last), format!("{path}[{}]", earlier.len()));
         }
     }
     Some(Problem { path, ..error.into() })
 }
 
-impl From<yaml_tree::Error> for Problem {
-    fn from(error: yaml_tree::Error) -> Self {
+impl From<crate::syntax::Error> for Problem {
+    fn from(error: crate::syntax::Error) -> Self {
         let is_about_anchor = matches!(&error.kind, ErrorKind::Syntax(reason) if reason.contains("anchor"));
         let message = match error.kind {
             ErrorKind::Syntax(reason) => format!("invalid YAML: {reason}"),

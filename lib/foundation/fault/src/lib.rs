@@ -4,9 +4,12 @@
 //! a retry could help. [`FailureReason`] is a ready-made error for libraries that need only an error code for
 //! records, a message and a hint. [`Error`] adds the operation that has failed; commands end with it. A
 //! [`SecretRef`] names the location of a secret and never holds the secret itself.
+//!
+//! [`log`] passes on the warnings of a run that does not fail.
 
 mod error;
 mod fault;
+pub mod log;
 mod reason;
 mod secret;
 

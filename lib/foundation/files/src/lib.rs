@@ -15,12 +15,16 @@
 //! files::replace(&path, b"hello\n", &files::Attributes::mode(0o644)).unwrap();
 //! assert_eq!(files::read(&path, 1024).unwrap(), b"hello\n");
 //! ```
+//!
+//! [`text`] turns a file as people save it into UTF-8, and decompresses it. [`secret`] reads a password or a key.
 
 mod atomic;
 mod atomic_file;
 mod lock;
 mod quarantine;
 mod root;
+pub mod secret;
+pub mod text;
 mod versioned;
 
 pub use atomic::{Attributes, Durability, remove, replace, replace_link, replace_with, sync_directory};
@@ -159,3 +163,10 @@ pub fn sha256_hex_reader(mut input: impl Read) -> io::Result<String> {
         }
     }
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as files;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod api_tests;

@@ -15,10 +15,12 @@ mod change;
 mod difference;
 mod file;
 mod finding;
+mod host;
 mod reject;
 mod rule;
 mod step;
 
+pub use self::host::*;
 pub use change::{Action, Change};
 pub use difference::Difference;
 pub use file::FileRecord;

@@ -10,7 +10,7 @@ use std::io::{self, BufRead, Write};
 use std::time::Instant;
 
 use advisories::Database;
-use image_records::Package;
+use delivery_records::Package;
 
 fn main() -> io::Result<()> {
     let path = std::env::args_os().nth(1).ok_or_else(|| io::Error::other("which database?"))?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use records::Severity;
 use version::{Scheme, Version};
 

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use image_records::{PackageType, VulnerabilityFeed};
+use delivery_records::{PackageType, VulnerabilityFeed};
 use records::Severity;
 
 use crate::advisory::Advisory;

@@ -6,7 +6,7 @@
 
 use std::cmp::Ordering;
 
-use image_records::Package;
+use delivery_records::Package;
 use sbom::Purl;
 use version::Scheme;
 

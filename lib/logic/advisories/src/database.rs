@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use image_records::{AdvisoryMatch, DataState, Package, PackageType, VulnerabilityFeed};
+use delivery_records::{AdvisoryMatch, DataState, Package, PackageType, VulnerabilityFeed};
 use records::Severity;
 use version::{Scheme, Version};
 

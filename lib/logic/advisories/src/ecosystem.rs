@@ -1,6 +1,6 @@
 //! Normalizes ecosystems, distribution releases and package names to the form that the database uses.
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 
 /// Returns the Debian release for a code name, such as `debian-12` for `bookworm`; `None` if unknown.
 pub(crate) fn debian_release(code_name: &str) -> Option<&'static str> {

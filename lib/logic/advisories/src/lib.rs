@@ -10,7 +10,7 @@
 //! product names.
 //!
 //! ```no_run
-//! # fn scan(packages: Vec<image_records::Package>) -> Result<(), advisories::Error> {
+//! # fn scan(packages: Vec<delivery_records::Package>) -> Result<(), advisories::Error> {
 //! use std::time::{Duration, SystemTime};
 //!
 //! let database = advisories::Database::open("v.db".as_ref())?;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 
 use crate::build_line::is_modular;
 use crate::packed::{PackageView, PackedAdvisory};

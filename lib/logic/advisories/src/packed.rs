@@ -3,7 +3,7 @@
 //! The public feeds have millions of advisories. An [`Advisory`] has an allocation for each string, and takes
 //! several times the size of its text.
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use records::Severity;
 
 use crate::advisory::{Advisory, AffectedPackage, RangeEnd, VersionRange};

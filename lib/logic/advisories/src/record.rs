@@ -10,7 +10,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use image_records::{PackageType, VulnerabilityFeed};
+use delivery_records::{PackageType, VulnerabilityFeed};
 use records::Severity;
 use version::{Scheme, Version};
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use advisories::feed::{self, EntryContent};
 use advisories::{Builder, Database, NotAffectedReason, VulnerabilityMatch};
-use image_records::{Confidence, DataState, Package, PackageType, VulnerabilityFeed};
+use delivery_records::{Confidence, DataState, Package, PackageType, VulnerabilityFeed};
 use proptest::prelude::*;
 use records::Severity;
 

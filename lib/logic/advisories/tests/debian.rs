@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use advisories::feed::{self, EntryContent};
 use advisories::{Builder, Database};
-use image_records::{Confidence, Package, PackageType, VulnerabilityFeed};
+use delivery_records::{Confidence, Package, PackageType, VulnerabilityFeed};
 
 /// The fixed versions, by source package and then by vulnerability.
 type FixedVersions = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;

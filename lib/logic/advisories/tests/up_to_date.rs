@@ -3,7 +3,7 @@
 
 use advisories::feed::{self, EntryContent};
 use advisories::{Builder, Database, VulnerabilityMatch};
-use image_records::{Package, PackageType, VulnerabilityFeed};
+use delivery_records::{Package, PackageType, VulnerabilityFeed};
 use serde_json::{Value, json};
 
 /// Builds a database in which each of `feed_count` feeds has all entries.

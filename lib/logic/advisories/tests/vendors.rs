@@ -2,7 +2,7 @@
 
 use advisories::feed::{self, EntryContent, FeedEntry};
 use advisories::{Builder, Database};
-use image_records::{Package, PackageType, VulnerabilityFeed};
+use delivery_records::{Package, PackageType, VulnerabilityFeed};
 use records::Severity;
 
 struct Fixture {

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use cidr::Family;
-use yaml_edit::{Node, Stream, Style, Value};
+use values::cidr::Family;
+use yaml::edit::{Node, Stream, Style, Value};
 
 use crate::setting::{EditSite, InstallMethod, Setting, SettingKind, SettingState, describe_object};
 

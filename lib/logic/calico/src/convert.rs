@@ -88,7 +88,7 @@ pub(crate) fn mode_values(encap: Encap) -> (&'static str, &'static str) {
 pub fn parse_autodetect_method(method: &str) -> Result<String, String> {
     let is_valid = match method.split_once('=') {
         None => ["first-found", "kubernetes-internal-ip"].contains(&method),
-        Some(("cidr", list)) => list.split(',').all(|cidr| cidr.parse::<cidr::Cidr>().is_ok()),
+        Some(("cidr", list)) => list.split(',').all(|cidr| cidr.parse::<values::cidr::Cidr>().is_ok()),
         Some((name, argument)) => {
             ["can-reach", "interface", "skip-interface"].contains(&name) && !argument.is_empty()
         }
@@ -103,7 +103,7 @@ pub fn parse_autodetect_method(method: &str) -> Result<String, String> {
 
 /// Formats an autodetection method as the YAML key and value inside `nodeAddressAutodetectionV4`.
 pub(crate) fn format_operator_autodetect(method: &str) -> String {
-    let quote = yaml_edit::double_quote;
+    let quote = yaml::edit::double_quote;
     match method.split_once('=').unwrap_or((method, "")) {
         ("kubernetes-internal-ip", _) => "kubernetes: NodeInternalIP".into(),
         ("can-reach", host) => format!("canReach: {}", quote(host)),
@@ -115,7 +115,7 @@ pub(crate) fn format_operator_autodetect(method: &str) -> String {
 }
 
 /// Converts a `nodeAddressAutodetectionV4` mapping with one key to the syntax of `IP_AUTODETECTION_METHOD`.
-pub(crate) fn parse_operator_autodetect(map: &yaml_edit::Node) -> Option<String> {
+pub(crate) fn parse_operator_autodetect(map: &yaml::edit::Node) -> Option<String> {
     let [(key, value)] = map.entries() else { return None };
     let value_text = value.text();
     Some(match key.text()? {
@@ -125,7 +125,7 @@ pub(crate) fn parse_operator_autodetect(map: &yaml_edit::Node) -> Option<String>
         "interface" => format!("interface={}", value_text?),
         "skipInterface" => format!("skip-interface={}", value_text?),
         "cidrs" => {
-            let cidrs: Option<Vec<_>> = value.items().iter().map(yaml_edit::Node::text).collect();
+            let cidrs: Option<Vec<_>> = value.items().iter().map(yaml::edit::Node::text).collect();
             format!("cidr={}", cidrs?.join(","))
         }
         _ => return None,
@@ -135,7 +135,7 @@ pub(crate) fn parse_operator_autodetect(map: &yaml_edit::Node) -> Option<String>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     #[test]
     fn autodetection_methods_round_trip_through_the_operator_syntax() {

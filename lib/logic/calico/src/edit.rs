@@ -1,8 +1,8 @@
 //! Writes desired values into a manifest without changing any other text.
 
-use cidr::{Cidr, Family};
 use platform::{Encap, Platform};
-use yaml_edit::{Edits, Node, Stream, Value, double_quote};
+use values::cidr::{Cidr, Family};
+use yaml::edit::{Edits, Node, Stream, Value, double_quote};
 
 use crate::setting::{EditSite, InstallMethod, Setting, SettingKind, SettingState, find_settings};
 use crate::{Error, convert};

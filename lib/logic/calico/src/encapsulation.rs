@@ -1,7 +1,7 @@
 //! Determines the effective encapsulation of each IP pool from its settings.
 
-use cidr::Family;
 use platform::Encap;
+use values::cidr::Family;
 
 use crate::convert::{self, EncapMode};
 use crate::setting::{Setting, SettingKind, SettingState};

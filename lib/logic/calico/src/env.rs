@@ -1,8 +1,8 @@
 //! Finds settings in the environment variables of the calico-node container, including those that are partly
 //! or fully commented out.
 
-use cidr::Family;
-use yaml_edit::{Node, Stream};
+use values::cidr::Family;
+use yaml::edit::{Node, Stream};
 
 use crate::setting::{
     EditSite, InstallMethod, Setting, SettingKind, SettingState, describe_object, indent_at, is_block_style,

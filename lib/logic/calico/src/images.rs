@@ -1,6 +1,6 @@
 //! Finds the images of a manifest, and moves them to another repository.
 
-use yaml_edit::{Edits, Node, Stream, double_quote};
+use yaml::edit::{Edits, Node, Stream, double_quote};
 
 use crate::Error;
 use crate::operator::is_installation;

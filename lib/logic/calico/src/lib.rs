@@ -47,7 +47,7 @@ use fault::{Fault, FaultKind};
 pub enum Error {
     /// The manifest is not valid YAML, or an edit would affect other values.
     #[error(transparent)]
-    Yaml(#[from] yaml_edit::Error),
+    Yaml(#[from] yaml::edit::Error),
     /// The manifest contains no Calico objects.
     #[error("no Calico in it: neither a DaemonSet with a container calico-node nor an Installation")]
     NotCalico,

@@ -1,7 +1,7 @@
 //! Finds settings in the Tigera operator's `Installation` resource.
 
-use cidr::Family;
-use yaml_edit::{Node, Stream};
+use values::cidr::Family;
+use yaml::edit::{Node, Stream};
 
 use crate::convert;
 use crate::setting::{

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use cidr::Family;
-use yaml_edit::{Node, Stream};
+use values::cidr::Family;
+use yaml::edit::{Node, Stream};
 
 use crate::{Error, config_map, env, operator};
 

@@ -105,7 +105,7 @@ pub fn left_over_steps(pipeline: &Pipeline, connection: &Connection) -> fault::R
 
 /// Returns the command that removes a leftover. `document` is the pipeline's path.
 pub fn remove_command(target: &str, document: &str) -> String {
-    let [target, document] = [target, document].map(quoting::shell_word);
+    let [target, document] = [target, document].map(values::quoting::shell_word);
     format!("kafka-topics apply --pipeline {document} --remove {target}")
 }
 

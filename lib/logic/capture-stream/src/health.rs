@@ -39,7 +39,7 @@ const MIN_SILENCE_MS: u64 = 30_000;
 
 /// Returns the command that copies a table again. `document` is the pipeline's path.
 pub fn resnapshot_command(capture: &Capture, table: &str, document: &str) -> String {
-    let [table, document] = [table, document].map(quoting::shell_word);
+    let [table, document] = [table, document].map(values::quoting::shell_word);
     format!("db-capture resnapshot --pipeline {document} --step {} --table {table}", capture.name)
 }
 

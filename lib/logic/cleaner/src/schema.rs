@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use fault::{Context, Error};
+use files::text::ForeignFormat;
 use jsonschema::{PatternOptions, Retrieve, Uri, ValidationError, Validator};
 use pipeline::clean::FieldPath;
 use serde_json::Value;
-use text_input::ForeignFormat;
 
 use crate::Violation;
 use crate::cast::abbreviate;
@@ -68,7 +68,7 @@ impl Schema {
 fn read_json(file: &Path) -> fault::Result<Value> {
     let context = format!("reading {}", file.display());
     let bytes = files::read(file, MAX_SCHEMA_BYTES).context(&context)?;
-    let text = text_input::decode_text(&bytes).context(&context)?;
+    let text = files::text::decode_text(&bytes).context(&context)?;
     if text.trim().is_empty() {
         return Err(Error::invalid(context, "it is empty"));
     }

@@ -1,6 +1,6 @@
 //! Compares the values of a setting, so that a fix never loosens one.
 
-use base_image_records::AcceptedValues;
+use cluster_records::AcceptedValues;
 use conf::sshd;
 
 const BOOLEAN_SPELLINGS: [[&str; 6]; 2] =

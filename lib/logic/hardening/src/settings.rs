@@ -4,7 +4,7 @@ mod apt;
 mod overrides;
 mod pwquality;
 
-pub use base_image_records::SettingSyntax;
+pub use cluster_records::SettingSyntax;
 
 use self::apt::APT_CONF;
 pub use self::overrides::{FileRole, Overrides};

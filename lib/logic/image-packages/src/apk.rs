@@ -3,7 +3,7 @@
 //! Each package is a paragraph of single-letter fields: `P:` name, `V:` version, `A:` architecture, `o:`
 //! source package, `F:` a directory, `R:` a file in that directory.
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::Purl;
 
 use crate::file_scan::FileScan;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::Purl;
 use serde::Deserialize;
 

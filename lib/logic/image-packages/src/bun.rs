@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use serde::Deserialize;
 use serde_json::Value;
 

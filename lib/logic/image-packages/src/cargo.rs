@@ -3,8 +3,8 @@
 
 use std::io::Read;
 
+use delivery_records::{Package, PackageType};
 use flate2::read::ZlibDecoder;
-use image_records::{Package, PackageType};
 use object::{Object, ObjectSection};
 use serde::Deserialize;
 

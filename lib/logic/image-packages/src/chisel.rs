@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::io::Read;
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::Purl;
 use serde::Deserialize;
 

@@ -1,6 +1,6 @@
 //! Parsers for PHP Composer's `vendor/composer/installed.json` and `composer.lock`.
 
-use image_records::{Confidence, PackageType};
+use delivery_records::{Confidence, PackageType};
 use serde::Deserialize;
 use serde_json::Value;
 

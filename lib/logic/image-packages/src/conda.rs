@@ -1,6 +1,6 @@
 //! Parser for the record that conda keeps of each installed package, `conda-meta/NAME-VERSION-BUILD.json`.
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::Purl;
 use serde::Deserialize;
 

@@ -1,6 +1,6 @@
 //! Parser for the `DESCRIPTION` file of an installed R package.
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 
 use crate::new_package;
 

@@ -3,7 +3,7 @@
 //! `var/lib/dpkg/status` has a paragraph for each installed or removed package. Distroless images instead
 //! have one file `var/lib/dpkg/status.d/NAME` per package, without a `Status` field.
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::Purl;
 
 use crate::file_scan::FileScan;

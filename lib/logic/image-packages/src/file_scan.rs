@@ -1,6 +1,6 @@
 //! The result of scanning one file.
 
-use image_records::{Package, UnreadableFile};
+use delivery_records::{Package, UnreadableFile};
 use serde::{Deserialize, Serialize};
 
 /// The packages and problems found in one file. The packages have no layer or distribution yet.

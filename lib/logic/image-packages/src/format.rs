@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use image_records::{PackageType, UnreadableFile};
+use delivery_records::{PackageType, UnreadableFile};
 
 use crate::file_scan::FileScan;
 use crate::owners::FileOwners;
@@ -295,8 +295,8 @@ impl Format {
 
 /// Converts text that starts with a byte order mark to plain UTF-8.
 fn decode_bom(content: &[u8]) -> Cow<'_, [u8]> {
-    if text_input::Encoding::for_bom(content).is_some() {
-        Cow::Owned(text_input::decode_text_lossy(content).into_owned().into_bytes())
+    if files::text::Encoding::for_bom(content).is_some() {
+        Cow::Owned(files::text::decode_text_lossy(content).into_owned().into_bytes())
     } else {
         Cow::Borrowed(content)
     }

@@ -1,6 +1,6 @@
 //! Parsers for the specifications of installed Ruby gems, which are Ruby code, and for `Gemfile.lock`.
 
-use image_records::{Confidence, Package, PackageType};
+use delivery_records::{Confidence, Package, PackageType};
 use sbom::Purl;
 
 use crate::new_package;

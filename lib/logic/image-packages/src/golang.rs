@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use image_records::{Package, PackageType, UnreadableFile};
+use delivery_records::{Package, PackageType, UnreadableFile};
 use object::{Object, ObjectSection, ObjectSegment};
 
 use crate::bytes::{ByteOrder, u32_at};

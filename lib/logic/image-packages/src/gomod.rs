@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use version::Scheme;
 
 use crate::{golang, locked_package};

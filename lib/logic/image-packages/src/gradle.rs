@@ -5,7 +5,7 @@
 //! empty=annotationProcessor
 //! ```
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 
 use crate::{file_scan::FileScan, locked_package};
 

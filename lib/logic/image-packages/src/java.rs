@@ -11,8 +11,8 @@ mod pom;
 use std::borrow::Cow;
 use std::io::Read;
 
+use delivery_records::{Confidence, Package, PackageType, UnreadableFile};
 use flate2::read::DeflateDecoder;
-use image_records::{Confidence, Package, PackageType, UnreadableFile};
 use rawzip::{CompressionMethod, ZipArchive, ZipFileHeaderRecord, ZipSliceArchive};
 
 use crate::file_scan::FileScan;

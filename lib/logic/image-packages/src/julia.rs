@@ -1,6 +1,6 @@
 //! Parser for the `Manifest.toml` of a Julia environment.
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use toml_edit::{Document, Item};
 
 use crate::locked_package;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
 use std::path::Path;
 
+use delivery_records::UnreadableFile;
 use fault::{Fault, FaultKind};
-use image_records::UnreadableFile;
 use oci::{Descriptor, Entry, EntryContent, EntryKind, Layer, LayerOutline, Limits, Result};
 use serde::{Deserialize, Serialize};
 

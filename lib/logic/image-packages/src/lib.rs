@@ -49,7 +49,7 @@ mod unsupported;
 
 use std::path::Path;
 
-use image_records::{Confidence, Package, PackageType};
+use delivery_records::{Confidence, Package, PackageType};
 use oci::{Image, Result};
 use sbom::{Bom, Purl};
 

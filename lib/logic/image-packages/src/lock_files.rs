@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use image_records::{Package, PackageType, UnreadableFile};
+use delivery_records::{Package, PackageType, UnreadableFile};
 
 /// Returns the directory next to a lock file in which its packages would be installed.
 pub(crate) fn install_dir(kind: PackageType, lock: &str) -> String {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{Confidence, Package, PackageType};
+use delivery_records::{Confidence, Package, PackageType};
 use serde::Deserialize;
 
 use crate::{locked_package, new_package};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use image_records::{Package, PackageLayer, PackageList, PackageType, UnreadableFile};
+use delivery_records::{Package, PackageLayer, PackageList, PackageType, UnreadableFile};
 use oci::{Image, Overlay, Result};
 use sbom::{Bom, Purl, Runtime};
 

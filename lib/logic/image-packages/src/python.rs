@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{Confidence, Package, PackageType};
+use delivery_records::{Confidence, Package, PackageType};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Identifies runtimes and servers that no package manager installed, by the version string in their
 //! executable or, for Java, by the `release` file.
 
-use image_records::{Confidence, PackageType, UnreadableFile};
+use delivery_records::{Confidence, PackageType, UnreadableFile};
 use memchr::memmem;
 use sbom::Runtime;
 

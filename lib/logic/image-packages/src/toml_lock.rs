@@ -1,7 +1,7 @@
 //! Parser for TOML lock files with one table per package: `Cargo.lock`, those of Poetry, uv and PDM, and
 //! `pylock.toml` (PEP 751).
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use toml_edit::{Document, Item, Table};
 
 use crate::{file_scan::FileScan, locked_package};

@@ -2,8 +2,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use delivery_records::{Confidence, Package};
 use files::sha256_hex;
-use image_records::{Confidence, Package};
 use oci::{Descriptor, ImageSink, Layout, media_type};
 use sbom::Bom;
 use serde_json::json;

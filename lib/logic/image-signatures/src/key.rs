@@ -21,10 +21,10 @@ const P256_DER_PREFIX: [u8; 26] = [
 pub enum KeyError {
     /// The content has no key of the expected kind.
     #[error(transparent)]
-    Format(#[from] x509::Error),
+    Format(#[from] pki::x509::Error),
     /// A file of trusted keys is invalid.
     #[error(transparent)]
-    Trust(#[from] trusted_keys::Error),
+    Trust(#[from] pki::trusted_keys::Error),
     /// A private key is in SEC 1, which ring does not read for signatures.
     #[error("the key is not in PKCS #8")]
     NotPkcs8,
@@ -64,7 +64,7 @@ pub struct PublicKey(Vec<u8>);
 
 /// The public keys of a file, each with the repositories that it may sign.
 #[derive(Debug)]
-pub struct TrustedKeys(Vec<trusted_keys::TrustedKey>);
+pub struct TrustedKeys(Vec<pki::trusted_keys::TrustedKey>);
 
 impl TrustedKeys {
     /// Parses a file with one or more public keys.
@@ -72,7 +72,7 @@ impl TrustedKeys {
     /// # Errors
     /// Fails if it is invalid, or has no public key on P-256.
     pub fn parse(content: &[u8]) -> Result<Self, KeyError> {
-        let keys = trusted_keys::parse(content)?;
+        let keys = pki::trusted_keys::parse(content)?;
         if keys.iter().all(|trusted| PublicKey::from_der(&trusted.key.der).is_none()) {
             return Err(unusable("not an ECDSA key on P-256"));
         }
@@ -105,14 +105,16 @@ impl PrivateKey {
     pub fn parse(content: &[u8], password: &str) -> Result<Self, KeyError> {
         let is_of_cosign =
             |label: &str| ["ENCRYPTED SIGSTORE PRIVATE KEY", "ENCRYPTED COSIGN PRIVATE KEY"].contains(&label);
-        let der = if let Some(block) = x509::blocks(content).iter().find(|block| is_of_cosign(&block.label)) {
+        let der = if let Some(block) =
+            pki::x509::blocks(content).iter().find(|block| is_of_cosign(&block.label))
+        {
             let decrypted_der = secretbox::decrypt(&block.der, password).map_err(KeyError::Unusable)?;
             decrypted_der
                 .ok_or_else(|| unusable("wrong password; it comes from $COSIGN_PASSWORD or --password"))?
-        } else if !x509::has_private_key(content) && x509::PublicKey::parse_all(content).is_ok() {
+        } else if !pki::x509::has_private_key(content) && pki::x509::PublicKey::parse_all(content).is_ok() {
             return Err(unusable("this is a public key: signing needs the private one"));
         } else {
-            let key = x509::PrivateKey::parse(content)?;
+            let key = pki::x509::PrivateKey::parse(content)?;
             if key.is_sec1() {
                 return Err(KeyError::NotPkcs8);
             }

@@ -141,9 +141,9 @@ pub fn api_server_files(cluster: &Cluster) -> Result<Vec<(String, String)>> {
         files.push((AUDIT_POLICY.into(), yaml_writer::to_yaml(&audit_policy(audit))));
     }
     if let Some(pem) = cluster.oidc.as_ref().and_then(|oidc| oidc.ca.as_ref()) {
-        let certificates = x509::parse_certificates(pem.as_bytes())
+        let certificates = pki::x509::parse_certificates(pem.as_bytes())
             .map_err(|error| Error::Invalid(format!("cluster.oidc.ca: {error}")))?;
-        files.push((OIDC_CA.into(), certificates.iter().map(x509::Certificate::to_pem).collect()));
+        files.push((OIDC_CA.into(), certificates.iter().map(pki::x509::Certificate::to_pem).collect()));
     }
     Ok(files)
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use backup_archive::{ClusterIdentity, Metadata, NodeFile};
+use archive::backup::{ClusterIdentity, Metadata, NodeFile};
 
 use crate::NodeRoot;
 use crate::static_pod::{Manifest, PodError, StaticPod, StaticPods};
@@ -53,8 +53,8 @@ pub fn cluster_identity(node: &NodeRoot) -> Result<ClusterIdentity> {
     let directory = pods.certificates_dir()?;
     let pins = |name: &str| -> Result<Vec<String>> {
         let pem = node.read_text(&format!("{directory}/{name}"))?.unwrap_or_default();
-        let certificates = x509::parse_certificates(pem.as_bytes()).unwrap_or_default();
-        Ok(certificates.iter().map(x509::Certificate::public_key_pin).collect())
+        let certificates = pki::x509::parse_certificates(pem.as_bytes()).unwrap_or_default();
+        Ok(certificates.iter().map(pki::x509::Certificate::public_key_pin).collect())
     };
     let controller_manager = pods.manifest(StaticPod::ControllerManager)?;
     Ok(ClusterIdentity {
@@ -76,7 +76,7 @@ pub fn metadata(node: &NodeRoot) -> Result<Metadata> {
         .into());
     }
     Ok(Metadata {
-        version: backup_archive::VERSION,
+        version: archive::backup::VERSION,
         cluster: cluster_identity(node)?,
         api_server_image: api_server.image().map(str::to_owned),
         etcd_image: etcd.as_ref().and_then(Manifest::image).map(str::to_owned),

@@ -63,7 +63,7 @@ pub fn verify(config_map: &str, token: &Token, pin: Option<&str>) -> Result<Clus
     }
     let cluster_info = parse_kubeconfig(kubeconfig).map_err(|reason| malformed(&reason))?;
     // There are two CAs during a rotation, and kubeadm accepts the pin of either.
-    let authorities = x509::parse_certificates(&cluster_info.ca).unwrap_or_default();
+    let authorities = pki::x509::parse_certificates(&cluster_info.ca).unwrap_or_default();
     match pin.filter(|pinned| authorities.iter().all(|ca| ca.public_key_pin() != *pinned)) {
         Some(pinned) => {
             Err(VerifyError::CaMismatch { found: cluster_info.ca_pin, pinned: pinned.to_owned() })

@@ -155,7 +155,7 @@ pub fn validate_ca_pin(pin: &str) -> Result<()> {
 /// Fails if there is no CA certificate.
 pub fn ca_pin(text: &[u8]) -> Result<String> {
     let certificates =
-        x509::parse_certificates(text).or_else(|error| match kubeconfig_certificates(text) {
+        pki::x509::parse_certificates(text).or_else(|error| match kubeconfig_certificates(text) {
             embedded if embedded.is_empty() => Err(error),
             embedded => Ok(embedded),
         })?;
@@ -166,11 +166,11 @@ pub fn ca_pin(text: &[u8]) -> Result<String> {
 }
 
 /// Returns the certificates embedded in a kubeconfig; empty if `text` is not a kubeconfig.
-fn kubeconfig_certificates(text: &[u8]) -> Vec<x509::Certificate> {
-    let entries = x509::kubeconfig_certificates(&String::from_utf8_lossy(text)).unwrap_or_default();
+fn kubeconfig_certificates(text: &[u8]) -> Vec<pki::x509::Certificate> {
+    let entries = pki::x509::kubeconfig_certificates(&String::from_utf8_lossy(text)).unwrap_or_default();
     let embedded_certificates = entries.into_iter().filter_map(|entry| match entry.source {
-        x509::CertificateSource::Embedded(certificates) => Some(certificates),
-        x509::CertificateSource::File(_) => None,
+        pki::x509::CertificateSource::Embedded(certificates) => Some(certificates),
+        pki::x509::CertificateSource::File(_) => None,
     });
     embedded_certificates.flatten().collect()
 }

@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use cidr::Family;
 use platform::{Flags, Host, PROFILING, Platform, Role, TOKEN_EXTENSION, Taint};
 use records::{Action, Change};
 use serde_json::{Map, Value, json};
+use values::cidr::Family;
 
 use crate::error::invalid;
 use crate::{Result, yaml_writer};

@@ -13,7 +13,7 @@ pub enum Error {
     Files(#[from] files::Error),
     /// A certificate cannot be read.
     #[error(transparent)]
-    Certificate(#[from] x509::Error),
+    Certificate(#[from] pki::x509::Error),
     /// The system's random number generator failed.
     #[error("no random numbers from the system")]
     Random,

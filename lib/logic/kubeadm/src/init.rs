@@ -190,7 +190,7 @@ fn init_configuration(platform: &Platform, host: &Host, options: &InitOptions) -
 
 fn cluster_configuration(platform: &Platform, options: &InitOptions) -> Result<Value> {
     let network = &platform.network;
-    let join_subnets = |ipv4: Option<cidr::Cidr>, ipv6: Option<cidr::Cidr>| {
+    let join_subnets = |ipv4: Option<values::cidr::Cidr>, ipv6: Option<values::cidr::Cidr>| {
         [ipv4, ipv6].into_iter().flatten().map(|cidr| cidr.to_string()).collect::<Vec<_>>().join(",")
     };
     let hours = |hours: u32| json!(format!("{hours}h0m0s"));

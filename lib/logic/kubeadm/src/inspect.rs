@@ -64,7 +64,10 @@ impl NodeRoot {
     /// Returns the pins of the CAs that the node trusts. There are two during a rotation.
     pub fn ca_pins(&self) -> Result<Vec<String>> {
         let Some(pem) = self.read_text("/etc/kubernetes/pki/ca.crt")? else { return Ok(Vec::new()) };
-        Ok(x509::parse_certificates(pem.as_bytes())?.iter().map(x509::Certificate::public_key_pin).collect())
+        Ok(pki::x509::parse_certificates(pem.as_bytes())?
+            .iter()
+            .map(pki::x509::Certificate::public_key_pin)
+            .collect())
     }
 
     /// Returns the cluster's endpoint. admin.conf takes precedence, because a control plane's kubelet may use its
@@ -88,7 +91,7 @@ impl NodeRoot {
             (None, Some(path)) => self.read_text(path)?.map(String::into_bytes),
             (None, None) => None,
         };
-        let certificates = pem.and_then(|pem| x509::parse_certificates(&pem).ok()).unwrap_or_default();
+        let certificates = pem.and_then(|pem| pki::x509::parse_certificates(&pem).ok()).unwrap_or_default();
         let name =
             certificates.first().and_then(|certificate| certificate.subject.split_once("CN=system:node:"));
         Ok(name.map(|(_, rest)| rest.split(',').next().unwrap_or(rest).to_owned()))

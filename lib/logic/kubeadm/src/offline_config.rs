@@ -1,7 +1,7 @@
 //! Renders a configuration with which kubeadm signs certificates while the cluster is down.
 
+use pki::x509::Certificate;
 use serde_json::json;
-use x509::Certificate;
 
 use crate::NodeRoot;
 use crate::node_root::image_repository_and_tag;

@@ -27,7 +27,7 @@ pub enum Error {
     Expired(String),
     /// An S3 request failed.
     #[error(transparent)]
-    S3(#[from] s3::Error),
+    S3(#[from] aws::s3::Error),
     /// The lake's URL is invalid or has an unsupported scheme.
     #[error("`{0}` is neither file:PATH nor s3://BUCKET/PREFIX")]
     InvalidUrl(String),
@@ -49,7 +49,7 @@ impl Fault for Error {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Files(error) => error.hint(),
-            Self::S3(s3::Error::WrongRegion { region, .. }) => Some(format!("use --region {region}")),
+            Self::S3(aws::s3::Error::WrongRegion { region, .. }) => Some(format!("use --region {region}")),
             Self::S3(error) => error.hint(),
             Self::Expired(_) => Some("lake-query reads the rows that the lake has now".to_owned()),
             _ => None,
@@ -67,8 +67,9 @@ impl Error {
         match self {
             Self::Files(files::Error::Io { source, .. }) => source.kind() == std::io::ErrorKind::NotFound,
             Self::Missing(_)
-            | Self::S3(s3::Error::Request {
-                source: http_client::Error::Status { status: 404, .. }, ..
+            | Self::S3(aws::s3::Error::Request {
+                source: http_client::Error::Status { status: 404, .. },
+                ..
             }) => true,
             _ => false,
         }

@@ -8,6 +8,8 @@
 //! taken its place.
 //!
 //! The crate reads no environment variables.
+//!
+//! [`iceberg_spec`] has the files of Iceberg's specification: table metadata, manifests and partition transforms.
 
 mod cell;
 mod column_chunk;
@@ -19,6 +21,7 @@ mod error;
 mod fit;
 mod footer;
 pub mod iceberg;
+pub mod iceberg_spec;
 mod identity;
 mod legacy_hash;
 mod log;

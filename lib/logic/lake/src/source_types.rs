@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use iceberg_spec::Field;
+use crate::iceberg_spec::Field;
 use pipeline::{Partition, PartitionSource};
 
 use crate::iceberg::{column_type, logical_type};

@@ -64,7 +64,7 @@ pub(crate) fn check(
 fn registered_name(machine: &Machine) -> Option<String> {
     // Only root can read it, and only root can rename the host.
     let pem = machine.read_bytes(KUBELET_CERTIFICATE).ok().flatten().filter(|_| machine.has_joined())?;
-    let certificates = x509::parse_certificates(&pem).ok()?;
+    let certificates = pki::x509::parse_certificates(&pem).ok()?;
     let (_, name) = certificates.first()?.subject.split_once("CN=system:node:")?;
     name.split(',').next().map(str::to_owned)
 }

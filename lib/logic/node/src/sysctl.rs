@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cidr::Family;
 use conf::sysctl::{self, Assignment, DIRECTORIES, Loader, SYSCTL_CONF};
 use file_transaction::DesiredEntry;
+use values::cidr::Family;
 
 use crate::firewall::ufw;
 use crate::{Machine, Requirements, Result, modules};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use host_records::ChangeClass;
+use records::ChangeClass;
 use serde::{Deserialize, Serialize};
 
 /// The document that cluster-up has applied last. Each control plane and each backup has a copy.

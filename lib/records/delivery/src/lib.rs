@@ -1,4 +1,4 @@
-//! Record types of the delivery commands, which take a commit to a running deployment.
+//! Record types of the delivery and image commands, which take a commit to a running deployment.
 //!
 //! The main types, in pipeline order, are [`HookEvent`], [`Build`], [`LintCounts`], [`TestCounts`],
 //! [`QualityGate`], [`TagChoice`], [`ChartPush`], [`App`] and [`Rollout`]. Their serialized form is a public
@@ -10,11 +10,13 @@ mod chart;
 mod chart_push;
 mod gate;
 mod hook;
+mod images;
 mod lint;
 mod rollout;
 mod tag;
 mod tests;
 
+pub use self::images::*;
 pub use app::{App, BadResource};
 pub use build::{Build, BuildResult};
 pub use chart::{ChartImage, ChartRelease, ChartValue};

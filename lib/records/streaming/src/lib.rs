@@ -13,10 +13,12 @@ mod lag;
 mod lake;
 mod marks;
 mod message;
+mod page;
 mod relation;
 mod step_progress;
 mod warehouse;
 
+pub use self::page::*;
 pub use bookmark::{Bookmark, Fingerprint};
 pub use columns::SourceColumns;
 pub use dag::{DagRun, DagState};

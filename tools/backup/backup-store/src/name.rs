@@ -1,6 +1,6 @@
 //! The names in the store, `CLUSTER_TIME_CA_HOST.tar.age`, which say whose a backup is without its key.
 
-use backup_archive::Metadata;
+use archive::backup::Metadata;
 use cli::{Error, Result};
 use cluster_records::StoredBackup;
 

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use backup_archive::{Archive, Metadata};
+use archive::backup::{Archive, Metadata};
 use cli::{Context, Error, Out, Result};
 use cluster_records::StoredBackup;
 use files::{Attributes, Lock};
@@ -59,7 +59,7 @@ fn newest_archive(dir: &Path) -> Result<(PathBuf, Metadata)> {
         .map(|entry| entry.path());
     paths
         .filter_map(|path| {
-            backup_archive::read_metadata(File::open(&path).ok()?).ok().map(|metadata| (path, metadata))
+            archive::backup::read_metadata(File::open(&path).ok()?).ok().map(|metadata| (path, metadata))
         })
         .filter(|(_, metadata)| metadata.host == host)
         .max_by_key(|(_, metadata)| metadata.created_at.clone())

@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) enum Store {
-    Bucket(Box<s3::Bucket>),
+    Bucket(Box<aws::s3::Bucket>),
     Directory(PathBuf),
 }
 
@@ -48,7 +48,8 @@ impl Store {
             ..aws::Options::new(keys, &offsite.region)
         };
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-        let bucket = s3::Bucket::new(location, s3::Options { aws, max_attempts: MAX_ATTEMPTS, stop });
+        let bucket =
+            aws::s3::Bucket::new(location, aws::s3::Options { aws, max_attempts: MAX_ATTEMPTS, stop });
         Ok(Self::Bucket(Box::new(bucket.context("reading cluster.backup.offsite")?)))
     }
 

@@ -86,7 +86,7 @@ pub(crate) fn desired_state(
 
 impl ObjectServer for Fleet {
     fn target(&mut self) -> cli::Result<ServerIdentity> {
-        Ok(aws_change::server_identity(&self.ec2, self.is_undo))
+        Ok(aws_options::change::server_identity(&self.ec2, self.is_undo))
     }
 
     fn read(&mut self, reference: &str) -> cli::Result<Option<Value>> {

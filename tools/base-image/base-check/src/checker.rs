@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::time::SystemTime;
 
-use base_image_records::{Base, BaseState};
 use cli::Timestamp;
+use cluster_records::{Base, BaseState};
 use fault::{Fault, FaultKind};
 use oci::{Digest, Image, ImageLocation, ImageSource, Index, Platform, Reference};
 use registry::{Error, Registries};

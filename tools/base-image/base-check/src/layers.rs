@@ -1,7 +1,7 @@
 //! Decides whether an image is built on a base image. Layers are compared by diff ID, because recompressing a
 //! layer changes its digest.
 
-use base_image_records::BaseState;
+use cluster_records::BaseState;
 use oci::{Digest, Image};
 
 /// The layers of an image, lowest first, and the build steps that created them.

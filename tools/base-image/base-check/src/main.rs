@@ -45,9 +45,9 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use base_image_records::{Base, BaseState};
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
+use cluster_records::{Base, BaseState};
 use fault::FaultKind;
 use oci::{ImageLocation, Platform};
 use registry::Registries;

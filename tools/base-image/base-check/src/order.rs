@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use base_image_records::{Base, BaseState};
+use cluster_records::{Base, BaseState};
 
 /// An image with a record for each of its platforms.
 #[derive(Clone, Debug)]

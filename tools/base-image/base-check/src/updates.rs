@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use base_image_records::PackageUpdate;
-use image_records::{Package, PackageType};
+use cluster_records::PackageUpdate;
+use delivery_records::{Package, PackageType};
 use version::Scheme;
 
 /// Returns the packages that a rebuild would update, sorted by type and name.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base_image_records::Machine;
 use cli::{Context, Error, Result, RunContext};
+use cluster_records::Machine;
 use http_client::{Client, Options, Trust};
 use platform::install::MachineUuid;
 use platform::{BmcKind, Host, Platform};

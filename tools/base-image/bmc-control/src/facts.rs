@@ -1,6 +1,6 @@
 //! Describes a system, so that a person can recognise it, and choose its disks and links.
 
-use base_image_records::{Machine, MachineDisk, MachineInterface};
+use cluster_records::{Machine, MachineDisk, MachineInterface};
 use serde_json::Value;
 
 use crate::resources::Link;

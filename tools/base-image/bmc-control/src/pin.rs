@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use base_image_records::Machine;
 use cli::{Answer, Context, Error, Input, Out, Result, RunContext};
+use cluster_records::Machine;
 use platform::install::MachineUuid;
 use platform::{Host, Platform};
 use records::{Action, Change, Finding};
-use yaml_edit::{Edits, Stream, Value};
+use yaml::edit::{Edits, Stream, Value};
 
 use crate::connect::with_controller;
 use crate::{other_machine, refusal};

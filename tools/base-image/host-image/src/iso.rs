@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use base_image_records::HostImage;
 use cli::{Context, Result};
+use cluster_records::HostImage;
 use host_setup::{Login, Site, run, settings};
 use platform::Host;
 use platform::install::Install;

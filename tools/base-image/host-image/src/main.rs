@@ -59,7 +59,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out, StepReporter};
-use host_setup::{Site, SiteArgs};
+use host_setup::Site;
 
 #[derive(Parser)]
 struct Args {
@@ -75,8 +75,9 @@ struct Args {
     /// Vulnerability database made by vulndb-build [default: that of img-scan]
     #[arg(long, value_name = "FILE", requires = "policy")]
     db: Option<PathBuf>,
-    #[command(flatten)]
-    site: SiteArgs,
+    /// The platform document
+    #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
+    file: std::path::PathBuf,
 }
 
 fn main() -> ExitCode {
@@ -99,7 +100,8 @@ fn require(programs: &str) -> cli::Result<()> {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let site = &Site::open(&args.site)?;
+    let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
+    let site = &Site::new(platform, &args.file)?;
     let (settings, hosts) = (system::Settings::new(site)?, site.hosts(&args.host)?);
     if let Some((host, _)) = hosts
         .iter()
@@ -115,7 +117,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut steps = StepReporter::new(out);
     let system = match system::current(site, &settings).filter(|_| !args.rebuild) {
         Some(system) => system,
-        None => match system::build(site, &settings, &args.site.file, &mut steps)? {
+        None => match system::build(site, &settings, &args.file, &mut steps)? {
             Some(system) => system,
             None => return Ok(Answer::No),
         },

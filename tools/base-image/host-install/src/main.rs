@@ -50,7 +50,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
-use host_setup::{Login, Phase, Site, SiteArgs, System, membership, settings};
+use host_setup::{Login, Phase, Site, System, membership, settings};
 use records::{Action, Change};
 
 use crate::steps::Installer;
@@ -81,8 +81,9 @@ struct InstallArgs {
     /// Time limit for the installation, and for the boot after it
     #[arg(long, value_name = "TIME", default_value = "30m")]
     timeout: cli::Duration,
-    #[command(flatten)]
-    site: SiteArgs,
+    /// The platform document
+    #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
+    file: std::path::PathBuf,
 }
 
 fn main() -> ExitCode {
@@ -92,7 +93,8 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (is_plan, Command::Plan(args) | Command::Apply(args)) =
         (matches!(args.command, Command::Plan(_)), &args.command);
-    let site = &Site::open(&args.site)?;
+    let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
+    let site = &Site::new(platform, &args.file)?;
     let (host, install) = site.hosts(std::slice::from_ref(&args.host))?[0];
     if let Some(name) = args.erase.iter().find(|name| !install.disks.contains(name)) {
         return Err(Error::invalid(

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use base_image_records::HostImage;
 use cli::{Answer, Error, Out, Result, StepReporter};
+use cluster_records::HostImage;
 use host_setup::{Installation, Login, Phase, Reply, Site};
 use platform::Host;
 

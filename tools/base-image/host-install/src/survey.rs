@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base_image_records::{Machine, MachineDisk, MachineInterface};
 use cli::{Context, Result};
+use cluster_records::{Machine, MachineDisk, MachineInterface};
 use host_setup::Login;
 use serde::Deserialize;
 

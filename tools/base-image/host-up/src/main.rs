@@ -34,7 +34,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Out};
-use host_setup::{Site, SiteArgs};
+use host_setup::Site;
 
 use crate::steps::{Flow, Report, State};
 
@@ -66,8 +66,9 @@ struct UpArgs {
     /// Time limit for each boot, and for the installation
     #[arg(long, value_name = "TIME", default_value = "30m")]
     timeout: cli::Duration,
-    #[command(flatten)]
-    site: SiteArgs,
+    /// The platform document
+    #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
+    file: std::path::PathBuf,
 }
 
 fn main() -> ExitCode {
@@ -99,7 +100,8 @@ fn side_by_side<T: Send, R: Send>(
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (is_plan, Command::Plan(args) | Command::Apply(args)) =
         (matches!(args.command, Command::Plan(_)), &args.command);
-    let site = &Site::open(&args.site)?;
+    let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
+    let site = &Site::new(platform, &args.file)?;
     let hosts = site.hosts(&args.host)?;
     site.image_settings()?;
     let unknown_host = args.reboot.iter().find(|name| hosts.iter().all(|(host, _)| host.name != **name));

@@ -74,7 +74,7 @@ pub(crate) struct Flow<'a> {
 
 impl Flow<'_> {
     pub(crate) fn command(&self, program: &str, words: &[&str], hosts: &str) -> Vec<String> {
-        [&[program], words, &["--host", hosts, "--", &self.args.site.file.to_string_lossy()]]
+        [&[program], words, &["--host", hosts, "--", &self.args.file.to_string_lossy()]]
             .concat()
             .into_iter()
             .map(str::to_owned)

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use base_image_records::Access;
+use cluster_records::IamAccess;
 use iam::{PatternList, Policy, Statement, pattern};
 
 use crate::evaluation::{Reach, Request, is_denied};
@@ -53,7 +53,7 @@ impl<'a> Identity<'a> {
     }
 
     /// Lists the statements that allow any action matching the pattern `query`.
-    pub(crate) fn access(&self, query: &str) -> Vec<Access> {
+    pub(crate) fn access(&self, query: &str) -> Vec<IamAccess> {
         let mut records = Vec::new();
         let denies = self.denies();
         let is_within_boundary = |action: &str| {
@@ -96,7 +96,7 @@ impl<'a> Identity<'a> {
             } else {
                 resources
             };
-            records.extend(matching_actions.into_iter().map(|(action, line, pointer)| Access {
+            records.extend(matching_actions.into_iter().map(|(action, line, pointer)| IamAccess {
                 who: self.name.clone(),
                 action,
                 resources: resources.clone(),

@@ -105,9 +105,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ci_options::gate::{JunitArgs, TestCase};
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Input, Out};
-use gate_options::{JunitArgs, TestCase};
 use iam::{PolicyFile, PolicyKind, Statement};
 use records::{Finding, Status};
 

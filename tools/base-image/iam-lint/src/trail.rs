@@ -6,8 +6,8 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Error, Input};
+use files::text::InputReader;
 use serde::Deserialize;
-use text_input::InputReader;
 
 use crate::catalogue::Catalogue;
 use crate::dependent;

@@ -1,6 +1,6 @@
 //! Finds unused actions of a policy, and builds the minimal policy without them.
 
-use base_image_records::SmallerPolicy;
+use cluster_records::SmallerPolicy;
 use iam::{Pattern, Policy, pattern};
 use records::{Finding, Status};
 use serde_json::Value;

@@ -54,7 +54,7 @@ fn render_command(script: &str) -> String {
     let _ = GzEncoder::new(script.as_bytes(), Compression::best()).read_to_end(&mut gzip_bytes);
     let base64_script = data_encoding::BASE64.encode(&gzip_bytes);
     let interpreter = interpreter.as_deref().unwrap_or("bash");
-    quoting::yaml_string(&format!(
+    values::quoting::yaml_string(&format!(
         "echo {base64_script} | base64 -d | gzip -d >/tmp/component.sh && {interpreter} /tmp/component.sh"
     ))
 }
@@ -80,7 +80,7 @@ fn resolve_shebang(script: &str) -> (String, Option<String>) {
     } else if is_shell && options.iter().all(is_set_option) {
         (format!("{first_line}\nset {}\n{body}", options.join(" ")), None)
     } else {
-        let quoted_words: Vec<_> = words.iter().map(|word| quoting::shell_word(word)).collect();
+        let quoted_words: Vec<_> = words.iter().map(|word| values::quoting::shell_word(word)).collect();
         (script.to_owned(), Some(quoted_words.join(" ")))
     }
 }

@@ -1,7 +1,7 @@
 //! Parses the disk of an image, and the KMS keys that encrypt it.
 
 use serde_json::{Value, json};
-use units::Size;
+use values::units::Size;
 use yaml::Field;
 
 /// The default device. It is the root device of Amazon Linux and Debian.

@@ -92,8 +92,8 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::process::ExitCode;
 
-use aws_change::AdoptArgs;
 use aws_options::AccountArgs;
+use aws_options::change::AdoptArgs;
 use clap::Parser;
 use cli::{Answer, Input, Out, RunContext};
 use plan_apply::{DesiredObject, ObjectCommand};

@@ -1,7 +1,7 @@
 //! Builds Image Builder requests, in which references to other resources are replaced by ARNs.
 
-use base_image_records::ImageBuilderRequest;
 use cli::Error;
+use cluster_records::ImageBuilderRequest;
 use plan_apply::DesiredObject;
 use serde_json::Value;
 

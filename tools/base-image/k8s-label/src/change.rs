@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use ci_options::manifests::ManifestFile;
 use cli::{Context, Result};
-use manifest_options::ManifestFile;
-use manifests::{Editor, Object, ResolvedDocument, first_template_line, objects};
 use records::Finding;
-use yaml_edit::Node;
+use yaml::edit::Node;
+use yaml::manifests::{Editor, Object, ResolvedDocument, first_template_line, objects};
 
 use crate::desired::DesiredMetadata;
 use crate::label_set::{LabelSet, label_sets};
@@ -37,7 +37,7 @@ pub(crate) fn relabel(
     let context = format!("editing {}", manifest.name);
     let mut relabelled_file =
         RelabelledFile { body: manifest.body().to_owned(), ..RelabelledFile::default() };
-    let Ok(stream) = manifests::parse(manifest.body()) else {
+    let Ok(stream) = yaml::manifests::parse(manifest.body()) else {
         let line = first_template_line(manifest.body()).unwrap_or(1);
         relabelled_file.refusals.push(validate::refused_change(
             &manifest.name,
@@ -187,7 +187,7 @@ fn write_metadata(
     label_set: &LabelSet,
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
-) -> std::result::Result<(), yaml_edit::Error> {
+) -> std::result::Result<(), yaml::edit::Error> {
     let Some(metadata) = label_set.owner.get("metadata") else {
         // Only a pod template can lack metadata, and templates get no annotations.
         return editor.add_entries(label_set.owner, None, &["metadata", "labels"], &entries(labels));

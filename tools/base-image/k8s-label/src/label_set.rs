@@ -1,7 +1,7 @@
 //! Locates the labels of an object and of its pod template.
 
-use manifests::{Object, ResolvedDocument, is_placeholder};
-use yaml_edit::{Node, Value};
+use yaml::edit::{Node, Value};
+use yaml::manifests::{Object, ResolvedDocument, is_placeholder};
 
 use crate::selectors::Labels;
 

@@ -88,12 +88,12 @@ mod validate;
 
 use std::process::ExitCode;
 
+use ci_options::gate::JunitArgs;
+use ci_options::manifests::{FileEdit, ManifestArgs, ManifestFile};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out, Result};
-use gate_options::JunitArgs;
-use manifest_options::{FileEdit, ManifestArgs, ManifestFile};
-use manifests::{ResolvedDocument, first_template_line, objects};
 use records::Finding;
+use yaml::manifests::{ResolvedDocument, first_template_line, objects};
 
 use crate::desired::LabelArgs;
 use crate::selectors::Selectors;
@@ -167,8 +167,8 @@ fn run(args: &Args, out: &mut Out) -> Result {
             cases.extend(findings.iter().map(Into::into));
             out.emit_findings(&findings)
         }),
-        Command::Plan(edit_args) => edit_args.run(out, manifest_options::plan),
-        Command::Apply(edit_args) => edit_args.run(out, manifest_options::apply),
+        Command::Plan(edit_args) => edit_args.run(out, ci_options::manifests::plan),
+        Command::Apply(edit_args) => edit_args.run(out, ci_options::manifests::apply),
     }
 }
 
@@ -182,9 +182,9 @@ struct FileReport {
 
 impl FileReport {
     fn from_text(name: &str, text: &str, require: &[String], with_template: bool) -> Result<Self> {
-        let stream = match (manifests::parse(text), first_template_line(text)) {
+        let stream = match (yaml::manifests::parse(text), first_template_line(text)) {
             (Ok(stream), _) => stream,
-            (Err(yaml_edit::Error::Syntax { .. }), Some(line)) => {
+            (Err(yaml::edit::Error::Syntax { .. }), Some(line)) => {
                 return Ok(Self {
                     findings: vec![validate::unrendered_template(name, line)],
                     ..Self::default()
@@ -262,7 +262,9 @@ impl EditArgs {
         }
         let mut selectors = Selectors::default();
         for manifest in &manifest_files {
-            for document in manifests::parse(manifest.body()).iter().flat_map(|stream| &stream.documents) {
+            for document in
+                yaml::manifests::parse(manifest.body()).iter().flat_map(|stream| &stream.documents)
+            {
                 selectors.add(&manifest.name, &ResolvedDocument::new(&document.root));
             }
         }
@@ -277,14 +279,14 @@ impl EditArgs {
             file_edits.extend(manifest.edit(&relabelled_file.body));
         }
         if is_label_missing {
-            manifest_options::report_refused(&refusals, out)?;
+            ci_options::manifests::report_refused(&refusals, out)?;
             return Ok(Answer::No);
         }
         if !restarted_workloads.is_empty() {
             cli::warn(format!("applying this restarts the pods of: {}", restarted_workloads.join(", ")));
         }
         let edit_status = plan_or_apply(&file_edits, out)?;
-        Ok(if manifest_options::report_refused(&refusals, out)? == Answer::Yes {
+        Ok(if ci_options::manifests::report_refused(&refusals, out)? == Answer::Yes {
             edit_status
         } else {
             Answer::No
@@ -296,7 +298,7 @@ impl EditArgs {
     fn lacks_required_labels(&self, manifest: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
         let findings = FileReport::from_text(&manifest.name, body, require, self.scope.template)?.findings;
         let problems: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
-        problems.iter().for_each(|finding| manifest_options::warn_finding(finding));
+        problems.iter().for_each(|finding| ci_options::manifests::warn_finding(finding));
         Ok(!require.is_empty() && problems.iter().any(|finding| finding.check == validate::REQUIRED_CHECK))
     }
 }

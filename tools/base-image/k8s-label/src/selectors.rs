@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use manifests::{ResolvedDocument, objects};
-use yaml_edit::{Node, Value};
+use yaml::edit::{Node, Value};
+use yaml::manifests::{ResolvedDocument, objects};
 
 use crate::label_set::{LabelSet, label_sets};
 
@@ -212,7 +212,7 @@ fn tokenize(text: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     /// Returns whether these documents prevent setting a label on a pod with `app: api`.
     fn is_refused(documents: &str, key: &str, value: &str) -> bool {

@@ -1,8 +1,8 @@
 //! Checks labels and selectors, and builds the findings.
 
-use manifests::{Object, ResolvedDocument};
 use records::{Finding, Rule, Severity, Status};
-use yaml_edit::{Node, Style, Value};
+use yaml::edit::{Node, Style, Value};
+use yaml::manifests::{Object, ResolvedDocument};
 
 use crate::grammar;
 use crate::label_set::LabelSet;
@@ -175,7 +175,7 @@ pub(crate) fn no_object(file: &str) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     #[test]
     fn detects_unquoted_numbers_and_booleans() {

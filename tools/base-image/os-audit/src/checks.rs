@@ -15,7 +15,7 @@ mod settings;
 mod setuid;
 mod sshd;
 
-use base_image_records::{AuditFinding, Remedy};
+use cluster_records::{AuditFinding, Remedy};
 use hardening::Files;
 use records::{Finding, Status};
 

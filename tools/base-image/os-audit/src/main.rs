@@ -115,10 +115,10 @@ mod system;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use base_image_records::{Audit, AuditFinding};
+use ci_options::gate::{JunitArgs, TestCase};
 use clap::Parser;
 use cli::{Answer, ClockArgs, Context, Error, Input, Out};
-use gate_options::{JunitArgs, TestCase};
+use cluster_records::{Audit, AuditFinding};
 use hardening::Files;
 use oci::ImageLocation;
 use records::Status;
@@ -176,7 +176,8 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let mut findings: Vec<_> =
         rules.iter().flat_map(|rule| checks::evaluate(rule, &target, &facts)).collect();
     if let Some(root) = &args.root {
-        let fix = format!("`os-harden apply --root {}`", quoting::shell_word(&root.display().to_string()));
+        let fix =
+            format!("`os-harden apply --root {}`", values::quoting::shell_word(&root.display().to_string()));
         let fixable =
             findings.iter_mut().filter(|result| result.finding.fix.as_deref() == Some(checks::HARDEN));
         fixable.for_each(|result| result.finding.fix = Some(fix.clone()));

@@ -4,7 +4,7 @@ mod document;
 
 use std::collections::BTreeSet;
 
-use base_image_records::{AcceptedValues, SettingSyntax};
+use cluster_records::{AcceptedValues, SettingSyntax};
 use hardening::Scale;
 use records::Severity;
 

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base_image_records::AuditTargetKind;
+use cluster_records::AuditTargetKind;
 use hardening::Files;
 use hardening::pod_data::PodData;
 

@@ -1,6 +1,6 @@
 //! Minimal edits of configuration text. All other lines stay byte for byte the same.
 
-use base_image_records::SettingSyntax;
+use cluster_records::SettingSyntax;
 use conf::fstab::{self, Fstab};
 use hardening::mounts::SHARED_MEMORY;
 

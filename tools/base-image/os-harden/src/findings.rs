@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use base_image_records::{AcceptedValues, Audit, AuditFinding, AuditTargetKind, Remedy};
 use cli::{Context, Input};
+use cluster_records::{AcceptedValues, Audit, AuditFinding, AuditTargetKind, Remedy};
 use conf::os_release::OsRelease;
 use hardening::Files;
 use plan_apply::RootArgs;

@@ -1,7 +1,7 @@
 //! Stages the edits that put a remedy into effect. `render/functions.sh` makes the same edits.
 
-use base_image_records::{Remedy, SettingSyntax};
 use cli::Context;
+use cluster_records::{Remedy, SettingSyntax};
 use conf::{accounts, sshd};
 use hardening::Files;
 use hardening::kernel::SysctlParameters;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base_image_records::{Remedy, SettingSyntax};
+use cluster_records::{Remedy, SettingSyntax};
 use conf::accounts;
 use hardening::init::InitSystem;
 use hardening::settings::{self, ConfigKey};
@@ -97,7 +97,9 @@ pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<
     for (task, commands) in &tasks {
         playbook += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
         playbook.extend(
-            commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_string(command))),
+            commands
+                .iter()
+                .map(|command| format!("          - !unsafe {}\n", values::quoting::yaml_string(command))),
         );
         playbook += r#"      ansible.builtin.command:
         cmd: /bin/sh -s
@@ -165,7 +167,7 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
                 None => shell_call("remove", &[path]),
             };
             let unless_exists = if *keep_existing {
-                format!("[ -e {} ] || ", quoting::shell_word(path))
+                format!("[ -e {} ] || ", values::quoting::shell_word(path))
             } else {
                 String::new()
             };
@@ -243,7 +245,7 @@ fn encode_requirement(requirement: &Requirement) -> String {
 }
 
 fn shell_call(function: &str, arguments: &[&str]) -> String {
-    arguments
-        .iter()
-        .fold(function.to_owned(), |line, argument| format!("{line} {}", quoting::shell_word(argument)))
+    arguments.iter().fold(function.to_owned(), |line, argument| {
+        format!("{line} {}", values::quoting::shell_word(argument))
+    })
 }

@@ -1,6 +1,6 @@
 //! Reads the effective value of the setting or file that a remedy changes.
 
-use base_image_records::{AcceptedValues, Remedy};
+use cluster_records::{AcceptedValues, Remedy};
 use conf::fstab::{self, Fstab};
 use conf::{accounts, sshd};
 use hardening::kernel::{self, SysctlParameters};

@@ -1,11 +1,11 @@
 //! Edits pull policies and pins digests for `plan` and `apply`.
 
+use ci_options::manifests::{FileEdit, ManifestArgs, ManifestFile};
 use cli::{Answer, Context, Error, Out, Result};
-use manifest_options::{FileEdit, ManifestArgs, ManifestFile};
-use manifests::{Editor, ResolvedDocument, is_placeholder};
 use oci::Digest;
 use records::{Finding, Status};
-use yaml_edit::Node;
+use yaml::edit::Node;
+use yaml::manifests::{Editor, ResolvedDocument, is_placeholder};
 
 use crate::image::{DefaultedBy, Image, ImageName, ParsedName};
 use crate::pin::DigestResolver;
@@ -51,7 +51,7 @@ impl EditArgs {
             file_edits.extend(manifest.edit(&body));
         }
         let edit_status = plan_or_apply(&file_edits, out)?;
-        is_compliant &= manifest_options::report_refused(&refusals, out)? == Answer::Yes;
+        is_compliant &= ci_options::manifests::report_refused(&refusals, out)? == Answer::Yes;
         Ok(if is_compliant { edit_status } else { Answer::No })
     }
 
@@ -63,8 +63,8 @@ impl EditArgs {
         refusals: &mut Vec<Finding>,
     ) -> Result<String> {
         let context = format!("editing {}", manifest.name);
-        let Ok(stream) = manifests::parse(manifest.body()) else {
-            let line = manifests::first_template_line(manifest.body()).unwrap_or(1);
+        let Ok(stream) = yaml::manifests::parse(manifest.body()) else {
+            let line = yaml::manifests::first_template_line(manifest.body()).unwrap_or(1);
             let reason = "a template cannot be edited: name only the chart's values";
             refusals.push(rules::refused_change(&manifest.name, line, &manifest.name, reason));
             return Ok(manifest.body().to_owned());
@@ -151,7 +151,7 @@ fn warn_about_remaining(file: &str, findings: &[Finding]) -> bool {
         |finding: &&Finding| finding.status == Status::Unknown && finding.check == "policy";
     let (unknown_policies, problems): (Vec<_>, Vec<_>) =
         findings.iter().filter(|finding| finding.is_failing()).partition(is_unknown_policy);
-    problems.iter().for_each(|finding| manifest_options::warn_finding(finding));
+    problems.iter().for_each(|finding| ci_options::manifests::warn_finding(finding));
     // Combine these into one warning, because a chart can have dozens.
     if !unknown_policies.is_empty() {
         let lines: Vec<_> =
@@ -169,7 +169,7 @@ fn write_policy(
     editor: &mut Editor,
     image: &Image,
     policy: Policy,
-) -> std::result::Result<(), yaml_edit::Error> {
+) -> std::result::Result<(), yaml::edit::Error> {
     let name_node = match &image.name {
         ImageName::Single(node) => Some(*node),
         _ => None,

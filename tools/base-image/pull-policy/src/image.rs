@@ -1,7 +1,7 @@
 //! An image reference in a manifest or in Helm values, and its effective pull policy.
 
 use oci::{Digest, Reference};
-use yaml_edit::Node;
+use yaml::edit::Node;
 
 /// An image of a pod, or of a chart's values.
 #[derive(Clone, Debug)]
@@ -165,7 +165,7 @@ fn has_placeholder(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     fn policy(name: &str, is_pinned: bool) -> Option<String> {
         let image_yaml = format!("image: \"{name}\"");

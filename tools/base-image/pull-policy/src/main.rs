@@ -94,10 +94,10 @@ mod values;
 
 use std::process::ExitCode;
 
+use ci_options::gate::JunitArgs;
+use ci_options::manifests::{ManifestArgs, ManifestFile};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Out};
-use gate_options::JunitArgs;
-use manifest_options::{ManifestArgs, ManifestFile};
 use records::Finding;
 
 use crate::change::EditArgs;
@@ -152,7 +152,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                     .findings
                     .iter()
                     .filter(|finding| finding.check == "read")
-                    .for_each(manifest_options::warn_finding);
+                    .for_each(ci_options::manifests::warn_finding);
             }
             Ok(Answer::from(reports.iter().all(|report| !report.is_partial())))
         }
@@ -163,8 +163,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             cases.extend(findings.iter().map(Into::into));
             out.emit_findings(&findings)
         }),
-        Command::Plan(edit_args) => edit_args.run(out, manifest_options::plan),
-        Command::Apply(edit_args) => edit_args.run(out, manifest_options::apply),
+        Command::Plan(edit_args) => edit_args.run(out, ci_options::manifests::plan),
+        Command::Apply(edit_args) => edit_args.run(out, ci_options::manifests::apply),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Detects unquoted tags that Helm reads as numbers.
 
-use yaml_edit::{Node, Style, Value};
+use yaml::edit::{Node, Style, Value};
 
 /// Returns the text that templates render for an unquoted number, if it differs from the source: `1.20`
 /// becomes 1.2, and a date becomes 2.0240101e+07.
@@ -34,7 +34,7 @@ fn parse_yaml_number(text: &str) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     // The expected values are those of Helm 4.2.0. The end-to-end test `manifests` checks the installed Helm.
     #[test]

@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use manifests::{Object, ResolvedDocument, objects};
-use yaml_edit::{Node, Value};
+use yaml::edit::{Node, Value};
+use yaml::manifests::{Object, ResolvedDocument, objects};
 
 use crate::image::{DefaultedBy, Image, ImageName};
 
@@ -169,7 +169,7 @@ fn find_unchecked(object: &Object) -> Vec<UncheckedContainers> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     /// Returns each image with its path, and the paths of unchecked containers.
     fn find_images(text: &str, pod_paths: &[&str]) -> (Vec<String>, Vec<String>) {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use base_image_records::PodImage;
 use cli::{Context, Result};
-use manifests::{ResolvedDocument, first_template_line};
+use cluster_records::PodImage;
 use records::Finding;
-use yaml_edit::Node;
+use yaml::edit::Node;
+use yaml::manifests::{ResolvedDocument, first_template_line};
 
 use crate::image::{Image, ParsedName};
 use crate::pods::UncheckedContainers;
@@ -46,10 +46,10 @@ fn kustomize_overrides<'n>(values: &ResolvedDocument<'n>) -> Option<&'n Node> {
 impl FileReport {
     /// Parses and checks a file. A template yields a single `read` finding instead.
     pub(crate) fn from_text(name: &str, text: &str, rules: &Rules) -> Result<Self> {
-        let stream = match manifests::parse(text) {
+        let stream = match yaml::manifests::parse(text) {
             Ok(stream) => stream,
             Err(error) => {
-                let is_syntax_error = matches!(error, yaml_edit::Error::Syntax { .. });
+                let is_syntax_error = matches!(error, yaml::edit::Error::Syntax { .. });
                 let Some(line) = first_template_line(text).filter(|_| is_syntax_error) else {
                     return Err(error).context(format!("reading {name}"));
                 };
@@ -63,9 +63,9 @@ impl FileReport {
         let mut report = Self::default();
         for (index, document) in stream.documents.iter().enumerate() {
             let resolved_document = ResolvedDocument::new(&document.root);
-            report
-                .kinds
-                .extend(manifests::objects(&resolved_document).iter().map(|object| object.kind.to_owned()));
+            report.kinds.extend(
+                yaml::manifests::objects(&resolved_document).iter().map(|object| object.kind.to_owned()),
+            );
             if let Some(images) = kustomize_overrides(&resolved_document) {
                 let reason = "Kustomize replaces images in manifests with these";
                 report.findings.push(rules::unrendered_template(name, images.line, reason));

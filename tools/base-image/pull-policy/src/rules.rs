@@ -233,8 +233,8 @@ pub(crate) fn unparsable_file(file: &str, error: &cli::Error) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manifests::ResolvedDocument;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
+    use yaml::manifests::ResolvedDocument;
 
     /// Returns the check and status of each finding for a container that does not pass.
     fn problems(container: &str, rules: &Rules) -> Vec<(String, Status)> {

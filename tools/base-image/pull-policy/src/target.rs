@@ -1,8 +1,8 @@
 //! Chooses the YAML value that can take an image's digest without breaking anything else.
 
-use manifests::ResolvedDocument;
 use oci::Digest;
-use yaml_edit::{Node, Value};
+use yaml::edit::{Node, Value};
+use yaml::manifests::ResolvedDocument;
 
 use crate::image::{DefaultedBy, DigestKey, Image, ImageName};
 use crate::templates::{Line, Templates};

@@ -7,8 +7,8 @@
 //! worker: {image: registry.lan/shop/worker:1.4, imagePullPolicy: Always}
 //! ```
 
-use manifests::ResolvedDocument;
-use yaml_edit::{Node, Value};
+use yaml::edit::{Node, Value};
+use yaml::manifests::ResolvedDocument;
 
 use crate::image::{DefaultedBy, DigestKey, Image, ImageName};
 
@@ -137,7 +137,7 @@ impl<'n> ImageSearch<'_, 'n> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     fn find_images(text: &str) -> Vec<String> {
         let stream = Stream::parse(text).unwrap();

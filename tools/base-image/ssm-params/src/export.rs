@@ -1,7 +1,7 @@
 //! The `export` subcommand: renders the live parameters as an input document.
 
-use quoting::yaml_string;
 use serde_json::Value;
+use values::quoting::yaml_string;
 
 use crate::parameter::{ADVANCED_TIER, MAX_STANDARD_BYTES, SECURE_STRING};
 use crate::store::Store;

@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use aws::{ApiError, ErrorClass};
-use aws_change::{WriteTimes, parse_epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::ServiceClient;
+use aws_options::change::{WriteTimes, parse_epoch_time, parse_tags, refuse_owned, ssm_tags};
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
@@ -352,7 +352,7 @@ fn rejection(name: &str, error: &ApiError, is_secret: bool) -> RefusedChange {
 impl ObjectServer for Store {
     fn target(&mut self) -> Result<ServerIdentity> {
         let is_undo = self.options.mode == Mode::Undo;
-        let target = aws_change::server_identity(&self.client, is_undo);
+        let target = aws_options::change::server_identity(&self.client, is_undo);
         // Any prefix above the parameters can undo, but only the same one resumes an apply.
         Ok(if is_undo { target } else { target.with("prefix", self.prefix.to_string()) })
     }
@@ -493,8 +493,10 @@ impl ObjectServer for Store {
         let undeclared_names = self.undeclared_names(desired);
         if !self.options.prune && !undeclared_names.is_empty() {
             let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
-            let owned =
-                aws_change::optional_tags(self.describe_parameters(Some(filter)), &self.prefix.to_string())?;
+            let owned = aws_options::change::optional_tags(
+                self.describe_parameters(Some(filter)),
+                &self.prefix.to_string(),
+            )?;
             let owned_names: BTreeSet<_> =
                 owned.into_iter().flatten().map(|metadata| metadata.name).collect();
             let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));

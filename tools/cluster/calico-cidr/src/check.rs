@@ -6,10 +6,10 @@ mod pool;
 use std::net::IpAddr;
 
 use calico::{InstallMethod, Setting, SettingKind, SettingState, pool_encapsulations};
-use cidr::limits::Encapsulation;
-use cidr::{Cidr, Family};
 use platform::{Encap, Platform, Role};
 use records::{Finding, Severity, Status};
+use values::cidr::limits::Encapsulation;
+use values::cidr::{Cidr, Family};
 
 /// A manifest's settings, and the platform document to check them against.
 pub(crate) struct Manifest<'a, 's> {

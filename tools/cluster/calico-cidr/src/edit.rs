@@ -1,11 +1,11 @@
 //! Options of `plan` and `set`, and the manifest edit that both compute.
 
 use calico::{DesiredSettings, InstallMethod};
-use cidr::{Cidr, Family};
 use clap::Args;
 use cli::{Context, Error, Input};
 use platform::{Encap, Platform};
 use records::{Finding, Status};
+use values::cidr::{Cidr, Family};
 
 use crate::pools::{self, IpPool};
 use crate::{MAX_INPUT_BYTES, check, check_manifest, parse, read_settings};
@@ -97,7 +97,7 @@ impl EditArgs {
                 calico::set_image_repository(&edited_text, repository).context(format!("editing {file}"))?;
         }
         if let Some((reason, hint)) =
-            manifests::edit_protection(&original_text).filter(|_| edited_text != original_text)
+            yaml::manifests::edit_protection(&original_text).filter(|_| edited_text != original_text)
         {
             return Err(Error::invalid(format!("editing {file}"), reason).hint(hint));
         }

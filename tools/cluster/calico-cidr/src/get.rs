@@ -1,9 +1,9 @@
 //! Converts a manifest's settings to records for the `get` subcommand.
 
 use calico::{InstallMethod, Setting, SettingKind, SettingState, encap_name, pool_encapsulations};
-use cidr::Family;
 use cli::Input;
 use cluster_records::{CalicoSetting, CalicoState};
+use values::cidr::Family;
 
 /// Returns a record for each setting in manifest order, followed by those for encapsulation.
 pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> {

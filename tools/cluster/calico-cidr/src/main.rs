@@ -137,7 +137,7 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Input, Out};
 use platform::Platform;
 use records::{Action, Change};
-use yaml_edit::Stream;
+use yaml::edit::Stream;
 
 use crate::check::Manifest;
 use crate::edit::{EditArgs, InputArgs, ensure_single_stdin};
@@ -225,11 +225,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-const MAX_INPUT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
+const MAX_INPUT_BYTES: u64 = yaml::edit::MAX_BYTES as u64;
 
 fn parse<'t>(text: &'t str, file: &Input) -> cli::Result<Stream<'t>> {
     let stream = Stream::parse(text).context(format!("reading {file}"));
-    stream.map_err(|error| if let Some(hint) = typography::hint(text) { error.hint(hint) } else { error })
+    stream.map_err(
+        |error| if let Some(hint) = values::typography::hint(text) { error.hint(hint) } else { error },
+    )
 }
 
 fn read_settings<'s>(stream: &'s Stream<'_>, file: &Input) -> cli::Result<Vec<calico::Setting<'s>>> {

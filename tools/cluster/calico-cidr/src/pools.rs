@@ -3,9 +3,9 @@
 use calico::{
     InstallMethod, Setting, SettingKind, encap_from_modes, encap_name, parse_encap_mode, pool_encapsulations,
 };
-use cidr::{Cidr, Family};
 use records::Finding;
 use serde::Deserialize;
+use values::cidr::{Cidr, Family};
 
 use crate::check::Manifest;
 

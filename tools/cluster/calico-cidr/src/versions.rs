@@ -76,7 +76,7 @@ pub(crate) fn run(args: &VersionArgs, out: &mut Out) -> cli::Result {
 fn read_offered(file: &Input) -> cli::Result<Offered> {
     let text = file.read_text(MAX_INPUT_BYTES)?;
     let stream = parse(&text, file)?;
-    let image = |container| calico::container_image(&stream, container).and_then(yaml_edit::Node::text);
+    let image = |container| calico::container_image(&stream, container).and_then(yaml::edit::Node::text);
     let (image, version) = match (image("calico-node"), image("tigera-operator")) {
         (Some(image), _) => (image, tag_version(image)),
         (None, Some(image)) => {

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use cli::HostPort;
+use pki::x509::Certificate;
 use platform::{Host, Platform};
 use records::{Finding, Severity, Status};
-use x509::Certificate;
 
 use crate::record::{format_time, seconds_until};
 use crate::source::{ChainEntry, Origin, Scan};
@@ -222,7 +222,7 @@ fn check_signatures(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
 fn check_key(entry: &ChainEntry) -> Option<Finding> {
     let Origin::File { path, .. } = &entry.origin else { return None };
     let key_path = path.with_extension("key");
-    let public_key = x509::public_key(&files::read(&key_path, 1 << 16).ok()?).ok()?;
+    let public_key = pki::x509::public_key(&files::read(&key_path, 1 << 16).ok()?).ok()?;
     (public_key != entry.chain[0].public_key).then(|| {
         let reason = format!("the key in {} belongs to another certificate", key_path.display());
         let fix = Some("restore the matching key, or renew both".to_owned());
@@ -311,8 +311,9 @@ fn local_certificate<'s>(server: &HostPort, scan: &'s Scan) -> Option<(String, &
 /// Returns whether `host` is this machine. Checks the interface addresses instead of trying to bind, because
 /// hosts that take over a virtual address allow binding to any address.
 fn is_local_host(host: &str) -> bool {
-    let is_local =
-        |address: IpAddr| address.is_loopback() || matches!(arp_ndp::find_local(address), Ok(Some(_)));
+    let is_local = |address: IpAddr| {
+        address.is_loopback() || matches!(balancer::arp_ndp::find_local(address), Ok(Some(_)))
+    };
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(is_local)
 }
 
@@ -401,7 +402,8 @@ mod tests {
     /// Builds a scan of one certificate file and one server, which presents the fixture `served`.
     fn scan(file: &str, server: &str, served: &str) -> Scan {
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/examples/pki");
-        let chain = |name| x509::parse_certificates(&std::fs::read(examples.join(name)).unwrap()).unwrap();
+        let chain =
+            |name| pki::x509::parse_certificates(&std::fs::read(examples.join(name)).unwrap()).unwrap();
         let origin = Origin::File { path: Path::new("/etc/kubernetes/pki").join(file), link_target: None };
         let from_file =
             ChainEntry { source: file.into(), origin, source_index: 0, chain: chain("apiserver.crt") };

@@ -15,7 +15,7 @@ pub(crate) fn certificate_records<'a>(
 
 fn certificate_record(
     entry: &ChainEntry,
-    (position, certificate): (u32, &x509::Certificate),
+    (position, certificate): (u32, &pki::x509::Certificate),
     now: SystemTime,
 ) -> cluster_records::Certificate {
     let (field, link_target_path) = match &entry.origin {

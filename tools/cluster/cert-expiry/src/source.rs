@@ -9,9 +9,9 @@ use std::thread;
 use std::time::Instant;
 
 use cli::{Context, Error, HostPort};
+use connection::probe::{Cause, Failure, Phase, Target, Trust};
 use fault::Fault;
-use probe::{Cause, Failure, Phase, Target, Trust};
-use x509::{Certificate, CertificateSource, parse_certificates};
+use pki::x509::{Certificate, CertificateSource, parse_certificates};
 
 use crate::static_pods::{self, FileInUse};
 use crate::superseded;
@@ -106,7 +106,7 @@ impl Scan {
         let mut scan = Self::default();
         if let Some(path) = expected {
             let certificates =
-                x509::read_file(path, parse_certificates).context("reading what servers should show")?;
+                pki::x509::read_file(path, parse_certificates).context("reading what servers should show")?;
             let leaf = certificates.into_iter().next();
             scan.expected_certificate = leaf.map(|leaf| (path.to_owned(), leaf));
         }
@@ -209,7 +209,7 @@ impl Scan {
                 }
             }
         } else if is_explicit || file_text.contains("clusters") {
-            match x509::kubeconfig_certificates(&file_text) {
+            match pki::x509::kubeconfig_certificates(&file_text) {
                 Ok(entries) => {
                     entries
                         .into_iter()
@@ -222,7 +222,12 @@ impl Scan {
         }
     }
 
-    fn add_kubeconfig_entry(&mut self, kubeconfig: &Path, entry: x509::KubeconfigEntry, source_index: usize) {
+    fn add_kubeconfig_entry(
+        &mut self,
+        kubeconfig: &Path,
+        entry: pki::x509::KubeconfigEntry,
+        source_index: usize,
+    ) {
         let source = kubeconfig.display().to_string();
         let chain = match entry.source {
             CertificateSource::Embedded(chain) => chain,
@@ -276,7 +281,7 @@ fn fetch_chain(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>,
     let invalid_error = |cause: &dyn std::error::Error| FetchError::Invalid(cause.to_string());
     let url = format!("https://{server}/");
     let target = Target::new(&url, &Trust::Insecure, None, deadline).map_err(|error| match error {
-        probe::Error::Resolve { ref source, .. } => FetchError::Unreachable(Failure {
+        connection::probe::Error::Resolve { ref source, .. } => FetchError::Unreachable(Failure {
             cause: Cause::Other,
             message: format!("cannot resolve the name: {}", error_message(source)),
         }),

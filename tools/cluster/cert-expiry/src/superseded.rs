@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use x509::Certificate;
+use pki::x509::Certificate;
 
 use crate::source::{ChainEntry, Origin};
 
@@ -102,7 +102,7 @@ mod tests {
             env!("CARGO_MANIFEST_DIR"),
             "/../../../tests/fixtures/examples/pki/apiserver.crt"
         ));
-        let mut chain = x509::parse_certificates(pem).unwrap();
+        let mut chain = pki::x509::parse_certificates(pem).unwrap();
         chain[0].not_after += Duration::from_hours(24 * days_later);
         let origin = Origin::File { path: path.into(), link_target: None };
         ChainEntry { source: path.into(), origin, source_index: 0, chain }

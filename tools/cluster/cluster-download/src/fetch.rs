@@ -74,7 +74,7 @@ impl<'a> Fetcher<'a> {
         }
         let is_authentic = parts.iter().all(|part| part.is_authentic);
         let mut contents: Vec<_> = parts.into_iter().map(|part| part.content).collect();
-        let keys = |content: &Vec<u8>| openpgp::parse(content).map(|keyring| keyring.keys).ok();
+        let keys = |content: &Vec<u8>| pki::openpgp::parse(content).map(|keyring| keyring.keys).ok();
         contents.dedup_by(|a, b| keys(a) == keys(b));
         Ok(Fetched { content: contents.join(&b'\n'), is_authentic })
     }

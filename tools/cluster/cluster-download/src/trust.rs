@@ -24,14 +24,15 @@ pub(crate) fn identify(artifact: &Artifact, content: &[u8]) -> Option<Vec<String
     if !artifact.is_key() {
         return Some(vec![files::sha256_hex(content)]);
     }
-    Some(openpgp::parse(content).ok()?.keys.into_iter().map(|key| key.fingerprint).collect())
+    Some(pki::openpgp::parse(content).ok()?.keys.into_iter().map(|key| key.fingerprint).collect())
 }
 
 pub(crate) fn has_expired(key_file: &[u8]) -> bool {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let has_expired =
-        |key: &openpgp::Key| key.is_expired(now) || key.signing_expires_at().is_some_and(|end| end <= now);
-    openpgp::parse(key_file).is_ok_and(|keyring| keyring.keys.iter().any(has_expired))
+    let has_expired = |key: &pki::openpgp::Key| {
+        key.is_expired(now) || key.signing_expires_at().is_some_and(|end| end <= now)
+    };
+    pki::openpgp::parse(key_file).is_ok_and(|keyring| keyring.keys.iter().any(has_expired))
 }
 
 /// Returns what vouches for a file. Every key of a key file must be expected, since apt trusts them all.

@@ -91,8 +91,10 @@ impl Run {
         }
 
         let advice = finding.fix.take().map_or_default(|fix| fix + "; ");
-        finding.fix =
-            Some(format!("{advice}to go on all the same, add `--accept {}`", quoting::shell_word(name)));
+        finding.fix = Some(format!(
+            "{advice}to go on all the same, add `--accept {}`",
+            values::quoting::shell_word(name)
+        ));
         finding.status = Status::Fail;
         self.findings.missing.push(finding);
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use cli::{Context, Error};
-use host_records::HostEntry;
 use platform::{Platform, Risk, Role, Selector};
+use records::HostEntry;
 
 use crate::identity::Machine;
 use crate::login::HostState;

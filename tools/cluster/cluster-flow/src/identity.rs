@@ -145,9 +145,9 @@ impl Run {
 /// Returns the hashes by which kubeadm knows the CAs of a file, or else the file's; none for an empty one.
 fn ca_hashes(base64: &str) -> BTreeSet<String> {
     let pem = data_encoding::BASE64.decode(base64.as_bytes()).unwrap_or_else(|_| base64.into());
-    let certificates = x509::parse_certificates(&pem).unwrap_or_default();
+    let certificates = pki::x509::parse_certificates(&pem).unwrap_or_default();
     if certificates.is_empty() && !pem.trim_ascii().is_empty() {
         return [files::sha256_hex(&pem)].into();
     }
-    certificates.iter().map(x509::Certificate::public_key_pin).collect()
+    certificates.iter().map(pki::x509::Certificate::public_key_pin).collect()
 }

@@ -97,7 +97,8 @@ impl WorkDir {
 
     /// Returns the words as a shell command line, with the user's files in place of their copies.
     pub(crate) fn command_line(&self, words: &[String]) -> String {
-        let words = words.iter().map(|word| quoting::shell_word(self.originals.get(word).unwrap_or(word)));
+        let words =
+            words.iter().map(|word| values::quoting::shell_word(self.originals.get(word).unwrap_or(word)));
         words.collect::<Vec<_>>().join(" ")
     }
 }
@@ -129,7 +130,7 @@ pub(crate) fn install_hint(name: &str, area: &str) -> String {
     if ["ssh", "tar", "gzip", "bash", "helm"].contains(&name) {
         format!("install {name} on this machine")
     } else {
-        platform_records::install_hint(area)
+        cluster_records::install_hint(area)
     }
 }
 

@@ -14,8 +14,8 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::Error;
-use host_records::HostEntry;
 use process::StopSignal;
+use records::HostEntry;
 use ssh::client;
 use ssh::remote::Sudo;
 
@@ -158,8 +158,9 @@ impl Login {
         let sharing = vec![format!("ControlPath={control_path}/%C"), "ControlMaster=no".to_owned()];
         let mut ssh_args = client::batch_args(CONNECT_TIMEOUT, options.accept_new, sharing);
         ssh_args.extend(client::destination_args(host, options.ssh_config.as_deref().map(Path::new)));
-        ssh_args
-            .push(sudo.command(&format!("bash -c {}", quoting::shell_word(include_str!("lock.sh")))).into());
+        ssh_args.push(
+            sudo.command(&format!("bash -c {}", values::quoting::shell_word(include_str!("lock.sh")))).into(),
+        );
         Ok(Self { ssh_args, sudo })
     }
 

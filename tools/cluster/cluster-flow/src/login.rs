@@ -252,7 +252,8 @@ impl Run {
 /// Returns the command line by which a person reaches the machine that the flow reaches.
 pub(crate) fn login_command(host: &Host, options: &Options) -> String {
     let args = ssh::client::destination_args(&host.entry, options.ssh_config.as_deref().map(Path::new));
-    let words = args.iter().filter(|arg| *arg != "--").map(|arg| quoting::shell_word(&arg.to_string_lossy()));
+    let words =
+        args.iter().filter(|arg| *arg != "--").map(|arg| values::quoting::shell_word(&arg.to_string_lossy()));
     format!("ssh {}", words.collect::<Vec<_>>().join(" "))
 }
 

@@ -34,7 +34,7 @@ impl Run {
     pub(crate) fn check_line(&self, command: &Remote) -> String {
         let words = command.to_args().into_iter().map(|arg| arg.render(&self.host_dirs.path()));
         words
-            .map(|word| if word == "{name}" { word } else { quoting::shell_word(&word) })
+            .map(|word| if word == "{name}" { word } else { values::quoting::shell_word(&word) })
             .collect::<Vec<_>>()
             .join(" ")
     }

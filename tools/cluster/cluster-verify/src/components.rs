@@ -158,8 +158,8 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
         survey.check_etcd(&platform.cluster.etcd.flags)?;
     }
     if let Some(balancing) = platform.load_balancing.as_ref().filter(|_| host.has_role(Role::Lb)) {
-        let response =
-            haproxy::Socket::new(&balancing.stats_socket).execute("show stat typed", survey.deadline());
+        let response = balancer::haproxy::Socket::new(&balancing.stats_socket)
+            .execute("show stat typed", survey.deadline());
         if let Some((_, statistics)) = survey.first_response("haproxy", [response].into_iter()) {
             survey.findings.extend(crate::proxies::check(&host.name, &statistics, &mut survey.rates));
         }

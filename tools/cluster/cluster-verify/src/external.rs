@@ -2,7 +2,7 @@
 
 use cli::Input;
 use cluster_records::EtcdMember;
-use load_balancing_records::Vip;
+use cluster_records::Vip;
 use records::Finding;
 use serde::Deserialize;
 use serde_json::Value;

@@ -14,7 +14,7 @@ const MAX_ERRORS_PER_MINUTE: f64 = 60.0;
 /// Judges the response to `show stat typed`.
 pub(crate) fn check(host: &str, statistics: &str, rates: &mut Rates) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for fields in haproxy::parse_statistics(statistics) {
+    for fields in balancer::haproxy::parse_statistics(statistics) {
         let [proxy, object] = ["pxname", "svname"].map(|name| fields.get(name).copied().unwrap_or_default());
         let [queued, queue_time_ms, sessions, limit, connection_errors, response_errors] =
             ["qcur", "qtime", "scur", "slim", "econ", "eresp"]

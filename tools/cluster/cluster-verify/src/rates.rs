@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use cli::StateArgs;
-use exposition::Sample;
+use cli::exposition::Sample;
 use records::Finding;
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Instant, SystemTime};
 
 use cli::Context;
-use probe::{Target, Trust};
+use connection::probe::{Target, Trust};
 use records::{Finding, Severity, Status};
 
 use crate::checks::{failure, rule, warning};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Component, Path};
 
-use backup_archive::Archive;
+use archive::backup::Archive;
 use cli::{Answer, Context, Error, Out};
 use cluster_records::{AppliedDirectory, AppliedDocument};
 use files::Attributes;
@@ -21,7 +21,7 @@ fn read<T: DeserializeOwned>(backup: Option<&Path>, path: &str, max_version: u32
     let mut json = None;
     if backup.is_some() {
         let file = File::open(source).context(&context)?;
-        if backup_archive::is_archive(&file) {
+        if archive::backup::is_archive(&file) {
             json = Archive::read(&file).context(&context)?.file(path).map(|file| file.content.clone());
         }
     } else if source.try_exists().context(&context)? {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 
-use backup_archive::{Archive, ClusterIdentity};
+use archive::backup::{Archive, ClusterIdentity};
 use etcd::SnapshotFile;
 use etcd::bolt::{self, Origin};
 
@@ -18,8 +18,8 @@ pub(crate) struct BackupOrigin {
 impl BackupOrigin {
     /// Reads the origin of a snapshot or an archive; `None` for any other file.
     pub(crate) fn read(file: &File) -> Option<Self> {
-        if backup_archive::is_archive(file) {
-            let identity = Some(backup_archive::read_metadata(file).ok()?.cluster);
+        if archive::backup::is_archive(file) {
+            let identity = Some(archive::backup::read_metadata(file).ok()?.cluster);
             let snapshot =
                 Archive::read(file).ok().map(|archive| SnapshotFile::new(file, archive.snapshot_range));
             let members = match snapshot.map(|snapshot| bolt::read_origin(&snapshot, snapshot.size())) {

@@ -5,7 +5,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use backup_archive::{Metadata, NodeFile};
+use archive::backup::{Metadata, NodeFile};
 use cli::{Context, Error};
 use cluster_records::{AppliedDirectory, AppliedDocument, zabbix};
 use kubeadm::NodeRoot;

@@ -66,7 +66,7 @@ pub(crate) fn save(
     let staged_file =
         files::AtomicFile::create_in_series(target, &files::Attributes::mode(0o600)).context(writing())?;
     let start_archive =
-        |node: &ControlPlane| backup_archive::Writer::start(staged_file.file(), &node.metadata, &node.files);
+        |node: &ControlPlane| archive::backup::Writer::start(staged_file.file(), &node.metadata, &node.files);
     let archive = control_plane.map(start_archive).transpose().context(writing())?;
     let mut hasher = SnapshotHasher::default();
     let mut space_checked = None;

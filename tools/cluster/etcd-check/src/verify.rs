@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Instant;
 
-use backup_archive::Archive;
+use archive::backup::Archive;
 use cli::{Context, Error};
 use cluster_records::EtcdBackup;
 use etcd::bolt::{self, DatabaseSummary, ReadAt};
@@ -27,7 +27,7 @@ pub(crate) fn verify_open_file(path: &Path, file: &File) -> cli::Result<EtcdBack
         return Err(Error::invalid(context(), "is not a file"));
     }
     let digest = SnapshotFile::new(file, 0..metadata.len()).hash().context(context())?;
-    if backup_archive::is_archive(file) {
+    if archive::backup::is_archive(file) {
         let backup = check_archive(path, file, started_at).context(context())?;
         return Ok(EtcdBackup { size_bytes: Some(digest.bytes), sha256: Some(digest.sha256), ..backup });
     }
@@ -35,7 +35,7 @@ pub(crate) fn verify_open_file(path: &Path, file: &File) -> cli::Result<EtcdBack
     let mut magic = [0; 4];
     if !digest.is_valid
         && file.read_exact_at(&mut magic, 0).is_ok()
-        && let Some(compression) = text_input::detect_compression(&magic)
+        && let Some(compression) = files::text::detect_compression(&magic)
     {
         backup.error = Some("compressed".to_owned());
         backup.error_text = Some(format!(
@@ -46,9 +46,9 @@ pub(crate) fn verify_open_file(path: &Path, file: &File) -> cli::Result<EtcdBack
 }
 
 /// Checks an archive's files and its snapshot. Damage is a result, not an error.
-fn check_archive(path: &Path, file: &File, started_at: Instant) -> backup_archive::Result<EtcdBackup> {
-    use backup_archive::Error::{Checksum, Malformed};
-    let damaged = |damage: backup_archive::Error| EtcdBackup {
+fn check_archive(path: &Path, file: &File, started_at: Instant) -> archive::backup::Result<EtcdBackup> {
+    use archive::backup::Error::{Checksum, Malformed};
+    let damaged = |damage: archive::backup::Error| EtcdBackup {
         path: path.display().to_string(),
         error: Some("archive".to_owned()),
         error_text: Some(damage.to_string()),
@@ -118,11 +118,11 @@ pub(crate) mod tests {
 
     /// Returns an archive of the example snapshot, from a cluster with this CA.
     pub(crate) fn archive(ca_pin: &str) -> Vec<u8> {
-        let mut metadata = backup_archive::Metadata::default();
+        let mut metadata = archive::backup::Metadata::default();
         metadata.cluster.ca_pins.push(ca_pin.into());
-        let key = backup_archive::NodeFile { path: "/ca.key".into(), mode: 0o600, content: b"key".into() };
+        let key = archive::backup::NodeFile { path: "/ca.key".into(), mode: 0o600, content: b"key".into() };
         let mut output = Cursor::new(Vec::new());
-        let writer = backup_archive::Writer::start(&mut output, &metadata, &[key]).unwrap();
+        let writer = archive::backup::Writer::start(&mut output, &metadata, &[key]).unwrap();
         output.write_all(SNAPSHOT).unwrap();
         writer.finish(&mut output, &files::sha256_hex(SNAPSHOT)).unwrap();
         output.into_inner()

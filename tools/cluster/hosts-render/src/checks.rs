@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
-use cidr::Family;
 use conf::hosts::{Entry, Hosts, ManagedBlock};
 use file_transaction::InspectionReport;
 use node::Machine;
 use platform::{Host, HostsLine, Platform, Role};
 use records::{Finding, Status};
+use values::cidr::Family;
 
 pub(crate) const TOOL: &str = "hosts-render";
 pub(crate) const HOSTS_FILE: &str = "/etc/hosts";

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_records::HostEntry;
 use platform::Platform;
+use records::HostEntry;
 use serde_json::{Map, Value, json};
 
 use crate::text::addresses;
@@ -130,8 +130,9 @@ fn host_variables(host: &HostEntry) -> Value {
 
 fn cluster_variables(platform: &Platform) -> Value {
     let network = &platform.network;
-    let both_families =
-        |v4: Option<cidr::Cidr>, v6: Option<cidr::Cidr>| -> Vec<_> { v4.into_iter().chain(v6).collect() };
+    let both_families = |v4: Option<values::cidr::Cidr>, v6: Option<values::cidr::Cidr>| -> Vec<_> {
+        v4.into_iter().chain(v6).collect()
+    };
     json!({
         "cluster_name": platform.cluster.name,
         "api_vips": network.vips,

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use host_records::HostEntry;
+use records::HostEntry;
 use serde_json::{Map, Value, json};
 
 use crate::text::addresses;

@@ -73,8 +73,8 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input};
-use host_records::HostEntry;
 use platform::{Platform, Selector};
+use records::HostEntry;
 
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::net::IpAddr;
 
-use host_records::HostEntry;
 use platform::{Platform, Selector};
+use records::HostEntry;
 
 /// Returns a host's addresses, IPv4 first.
 pub(crate) fn addresses(host: &HostEntry) -> impl Iterator<Item = IpAddr> {

@@ -113,7 +113,7 @@ use kubeadm::{
     CertificateKey, Credentials, InspectionScope, Invocation, NodeChecker, Operation, Stage, Token,
     cluster_info,
 };
-use kubeadm_options::CLUSTER_SCOPE;
+use kubeadm_node::CLUSTER_SCOPE;
 use plan_apply::NodeLock;
 use records::Status;
 

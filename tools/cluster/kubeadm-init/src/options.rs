@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use cli::{Context, Input};
+use kube_options::kubeadm::ConfigArgs;
 use kubeadm::{
     Credentials, DesiredSettings, InitOptions, InspectionScope, Invocation, NodeChecker, NodeRoot, Operation,
     Stage,
 };
-use kubeadm_options::ConfigArgs;
 use plan_apply::RootArgs;
 use platform::{Host, Platform};
 

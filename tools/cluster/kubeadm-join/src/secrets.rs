@@ -67,12 +67,14 @@ pub(crate) struct ParseArgs {
 impl ParseArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let join_command = self.printed.read_text(MAX_INPUT_BYTES)?;
-        if let Some(word) = join_command.split_whitespace().find(|word| typography::is_pasted_option(word)) {
+        if let Some(word) =
+            join_command.split_whitespace().find(|word| values::typography::is_pasted_option(word))
+        {
             return Err(cli::Error::invalid(
                 format!("reading {}", self.printed),
                 "an option has a typographic dash",
             )
-            .hint(typography::hint(word).unwrap_or_default()));
+            .hint(values::typography::hint(word).unwrap_or_default()));
         }
 
         let credentials =

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, StepReporter};
 use kubeadm::{Addon, DesiredSettings, Difference, NodeChecker, Source};
-use kubeadm_options::{CLUSTER_SCOPE, local_client};
+use kubeadm_node::{CLUSTER_SCOPE, local_client};
 use kubernetes::Client;
 use records::{Action, Change, Finding, Status};
 use serde_json::{Value, json};

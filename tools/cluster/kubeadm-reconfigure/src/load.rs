@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::Context;
 use kubeadm::Source;
-use kubeadm_options::{local_client, poll};
+use kubeadm_node::{local_client, poll};
 use kubernetes::{Client, Config, Pod};
 use serde_json::{Value, json};
 

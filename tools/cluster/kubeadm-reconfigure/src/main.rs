@@ -109,7 +109,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out, StepReporter};
-use kubeadm_options::CLUSTER_SCOPE;
+use kubeadm_node::CLUSTER_SCOPE;
 use records::{Finding, Severity, Status};
 
 use crate::cluster::ClusterPlan;

@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 
 use cli::Context;
 use kubeadm::{DesiredSettings, Difference, NodeRoot, Settings, Source};
-use kubeadm_options::DryRun;
+use kubeadm_node::DryRun;
 use serde_json::{Value, json};
 
 use crate::request::Request;

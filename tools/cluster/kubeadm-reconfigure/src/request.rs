@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
+use kube_options::kubeadm::ConfigArgs;
 use kubeadm::encryption::Keyring;
 use kubeadm::{DesiredSettings, InitOptions, InspectionScope, NodeChecker, NodeRoot, Stage};
-use kubeadm_options::{ConfigArgs, Node};
+use kubeadm_node::Node;
 use platform::{Encryption, Role};
 use records::{Finding, Severity, Status};
 
@@ -81,7 +82,7 @@ impl Deref for Request {
 
 impl NodeArgs {
     pub(crate) fn resolve(&self) -> cli::Result<Request> {
-        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        let node = kube_options::kubeadm::open_node(&self.file, self.host.as_deref(), &self.root)?;
         if self.only == Some(Scope::Cluster) && !(node.is_live && node.host.has_role(Role::ControlPlane)) {
             return Err(Error::invalid("reading arguments", "--only cluster needs a running control plane"));
         }

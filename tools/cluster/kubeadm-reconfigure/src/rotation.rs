@@ -9,7 +9,7 @@ use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use files::Attributes;
 use kubeadm::NodeRoot;
 use kubeadm::encryption::{Keyring, Step, next_step};
-use kubeadm_options::local_client;
+use kubeadm_node::local_client;
 use kubernetes::{Client, ObjectMeta};
 use plan_apply::NodeLock;
 use process::Retry;

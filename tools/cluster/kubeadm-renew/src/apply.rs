@@ -7,7 +7,7 @@ use std::time::{Instant, SystemTime};
 use cli::{Context, Out, StepReporter};
 use kubeadm::ADMIN_CONF;
 use kubeadm::static_pod::StaticPod;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use records::{Action, NextStep};
 
 use crate::certificates::{Scope, read_leaf};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Out};
-use kubeadm_options::{Node, local_client};
+use kubeadm_node::{Node, local_client};
 use kubernetes::{Client, ObjectMeta, WatchEvent};
 use process::StopSignal;
 use records::{Action, Change, Rule, Severity, Status};

@@ -3,9 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use kubeadm::static_pod::StaticPod;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
+use pki::x509::{Certificate, CertificateSource};
 use records::{Finding, Rule, Severity, Status};
-use x509::{Certificate, CertificateSource};
 
 pub(crate) const TOOL: &str = "kubeadm-renew";
 const REFERENCE: &str = "kubernetes.io: certificate management with kubeadm";
@@ -102,8 +102,9 @@ pub(crate) fn find_due(
         let mut refuse = |rule: Rule| {
             findings.push(Finding { file: Some(path.clone()), ..rule.finding(&path, Status::Fail) });
         };
-        let authorities =
-            x509::parse_certificates(&node.read(&node.pki_path(&format!("{ca}.crt")))?.unwrap_or_default());
+        let authorities = pki::x509::parse_certificates(
+            &node.read(&node.pki_path(&format!("{ca}.crt")))?.unwrap_or_default(),
+        );
         let (Some(certificate), Ok(authorities)) = (parse_own_certificate(&path, &content), authorities)
         else {
             refuse(UNREADABLE);
@@ -119,7 +120,7 @@ pub(crate) fn find_due(
         // kubeadm writes the key before the certificate.
         let key = base_name.map(|base| node.read(&node.pki_path(&format!("{base}.key")))).transpose()?;
         let has_other_key = key.is_some_and(|key| {
-            key.and_then(|key| x509::public_key(&key).ok()).is_some_and(|key| key != leaf.public_key)
+            key.and_then(|key| pki::x509::public_key(&key).ok()).is_some_and(|key| key != leaf.public_key)
         });
         if !has_other_key && !scope.includes(leaf.not_after, now) {
             continue;
@@ -148,9 +149,9 @@ pub(crate) fn find_due(
 /// with other credentials has a file with an empty name.
 pub(crate) fn parse_own_certificate(path: &str, content: &[u8]) -> Option<CertificateSource> {
     if path.rsplit('.').next() != Some("conf") {
-        return x509::parse_certificates(content).ok().map(CertificateSource::Embedded);
+        return pki::x509::parse_certificates(content).ok().map(CertificateSource::Embedded);
     }
-    let entries = x509::kubeconfig_certificates(&String::from_utf8_lossy(content)).ok()?;
+    let entries = pki::x509::kubeconfig_certificates(&String::from_utf8_lossy(content)).ok()?;
     let user = entries.into_iter().find(|entry| entry.field.starts_with("users"));
     Some(user.map_or(CertificateSource::File(String::new()), |entry| entry.source))
 }

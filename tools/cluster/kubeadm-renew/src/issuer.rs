@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use kubeadm::{ADMIN_CONF, OfflineConfig};
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 
 use crate::certificates::{DueCertificate, read_leaf};
 use crate::marks::STATE_DIR;

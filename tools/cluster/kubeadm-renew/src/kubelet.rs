@@ -5,9 +5,9 @@ use std::time::SystemTime;
 
 use cli::{Context, Error};
 use kubeadm::KUBELET_CONF;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
+use pki::x509::{Certificate, CertificateSource};
 use records::{Finding, Status};
-use x509::{Certificate, CertificateSource};
 
 use crate::certificates::{Scope, UNREADABLE, parse_own_certificate, read_leaf};
 use crate::marks;
@@ -162,10 +162,11 @@ fn node_name(certificate: &Certificate) -> Option<&str> {
 /// Stores the credentials as the kubelet's own rotation does: in a file named by the time, and a link to it.
 fn install_client_certificate(node: &Node, name: &str, pem: &[u8]) -> cli::Result<()> {
     let context = "reading the kubelet's new credentials";
-    let certificate = x509::parse_certificates(pem).context(context)?.remove(0);
-    let authorities = x509::parse_certificates(&node.read(&node.pki_path("ca.crt"))?.unwrap_or_default());
+    let certificate = pki::x509::parse_certificates(pem).context(context)?.remove(0);
+    let authorities =
+        pki::x509::parse_certificates(&node.read(&node.pki_path("ca.crt"))?.unwrap_or_default());
     let is_valid = node_name(&certificate) == Some(name)
-        && x509::public_key(pem).context(context)? == certificate.public_key
+        && pki::x509::public_key(pem).context(context)? == certificate.public_key
         && authorities.context("reading the cluster's CA")?.iter().any(|ca| certificate.is_signed_by(ca));
     if !is_valid {
         return Err(Error::invalid(context, format!("they are not those of {name} in this cluster")));

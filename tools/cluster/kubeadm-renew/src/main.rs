@@ -110,7 +110,7 @@ use std::time::{Duration, Instant, SystemTime};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
 use kubeadm::KUBELET_CONF;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 
 use crate::certificates::Scope;
 use crate::issuer::Issuer;
@@ -213,7 +213,7 @@ struct ScopeArgs {
 
 impl NodeArgs {
     fn open(&self) -> cli::Result<Node> {
-        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        let node = kube_options::kubeadm::open_node(&self.file, self.host.as_deref(), &self.root)?;
         if !node.has_static_pods() && !node.root.path(KUBELET_CONF).exists() {
             let context = format!("reading the certificates of {}", node.host.name);
             return Err(Error::invalid(context, "it has not joined a cluster"));
@@ -300,9 +300,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let _lock = node.lock(Instant::now() + ROTATION_TIMEOUT)?;
             Rotation::open(&node, *phase)?.apply(&options.kubeadm, Instant::now() + ROTATION_TIMEOUT, out)
         }
-        Command::Approve(node) => {
-            approver::run(&Node::open(&node.file, node.host.as_deref(), &node.root)?, out)
-        }
+        Command::Approve(node) => approver::run(
+            &kube_options::kubeadm::open_node(&node.file, node.host.as_deref(), &node.root)?,
+            out,
+        ),
         Command::Issue { node: options, recipient, node_name } => {
             let mut node = options.open()?;
             let platform = &node.platform;

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use cli::Context;
 use kubeadm::static_pod::StaticPod;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use records::{Action, Change, Finding, Rule, Severity, Status};
 
 use crate::certificates::{self, DueCertificate, Scope, TOOL};

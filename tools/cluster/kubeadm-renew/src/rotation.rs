@@ -12,7 +12,7 @@ use cluster_records::rotation::{Authority, CREDENTIALS_FILE, KEYS_FILE, Rotation
 use data_encoding::BASE64;
 use kubeadm::static_pod::{Manifest, StaticPod, restart_kubelet};
 use kubeadm::{KUBECONFIGS, KUBELET_CONF};
-use kubeadm_options::{Node, poll};
+use kubeadm_node::{Node, poll};
 use records::{Action, Rule, Severity, Status};
 
 use crate::certificates::{self, TOOL};

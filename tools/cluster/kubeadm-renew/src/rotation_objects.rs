@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Out};
 use cluster_records::rotation::RotationKeys;
 use kubeadm::KUBELET_CONF;
-use kubeadm_options::{Node, local_client, poll};
+use kubeadm_node::{Node, local_client, poll};
 use kubernetes::{Client, Config, ObjectMeta};
 use records::{Action, Rule, Severity, Status};
 use serde::Deserialize;

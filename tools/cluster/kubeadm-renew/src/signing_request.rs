@@ -4,9 +4,9 @@
 //! as another node, or as the API.
 
 use data_encoding::BASE64;
+use pki::x509::ServerRequest;
 use platform::{Host, Platform, Role};
 use serde::Deserialize;
-use x509::ServerRequest;
 
 const SERVER_USAGES: [&str; 3] = ["digital signature", "key encipherment", "server auth"];
 const NODES_GROUP: &str = "system:nodes";

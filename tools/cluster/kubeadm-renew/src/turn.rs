@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Context, Error, Result};
 use files::Lock;
 use kubeadm::{ADMIN_CONF, KUBELET_CONF};
-use kubeadm_options::{Node, local_client, poll};
+use kubeadm_node::{Node, local_client, poll};
 use kubernetes::{Client, Config, Lease};
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use kubeadm::static_pod::StaticPod;
 use kubeadm::{ADMIN_CONF, KUBELET_CONF};
-use kubeadm_options::{Node, poll};
+use kubeadm_node::{Node, poll};
 
 use crate::certificates::{Scope, read_leaf};
 use crate::kubelet::SERVING_CERTIFICATE;
@@ -59,7 +59,8 @@ fn check(node: &Node, plan: &Plan) -> cli::Result<()> {
 fn check_served(node: &Node, url: &str, path: &str) -> cli::Result<()> {
     let context = || format!("checking the certificate of {url}");
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let target = probe::Target::new(url, &probe::Trust::Insecure, None, deadline).unavailable(context())?;
+    let target = connection::probe::Target::new(url, &connection::probe::Trust::Insecure, None, deadline)
+        .unavailable(context())?;
     let chain =
         target.certificate_chain(deadline).map_err(|(_, failure)| Error::unavailable(context(), failure))?;
     if chain.first() == read_leaf(node, path)?.as_ref().map(|leaf| &leaf.der) {

@@ -5,7 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
 
-use backup_archive::{Archive, Metadata};
+use archive::backup::{Archive, Metadata};
 use cli::{Context, Error};
 use etcd::SnapshotFile;
 use etcd::bolt::{self, ReadAt};
@@ -31,7 +31,7 @@ impl Backup {
         let context = format!("reading {}", path.display());
         let file = File::open(path).context(&context)?;
         let archive =
-            backup_archive::is_archive(&file).then(|| Archive::read(&file)).transpose().context(&context)?;
+            archive::backup::is_archive(&file).then(|| Archive::read(&file)).transpose().context(&context)?;
         let size = file.metadata().context(&context)?.len();
         let snapshot_range = archive.as_ref().map_or(0..size, |archive| archive.snapshot_range.clone());
         let snapshot = SnapshotFile::new(&file, snapshot_range.clone());

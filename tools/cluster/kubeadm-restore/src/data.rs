@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use cli::{Context, Error};
 use files::Lock;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;

@@ -4,7 +4,7 @@
 
 use cli::Context;
 use kubeadm::static_pod::{Manifest, StaticPod};
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 
 use crate::backup::Backup;
 use crate::guard::minor_version;

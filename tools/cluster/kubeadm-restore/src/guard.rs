@@ -2,14 +2,14 @@
 
 use std::time::SystemTime;
 
-use backup_archive::Metadata;
+use archive::backup::Metadata;
 use cli::Context;
 use kubeadm::backup::ENCRYPTION_FLAG;
 use kubeadm::encryption::ENCRYPTION_CONFIG;
 use kubeadm::static_pod::{Manifest, StaticPod};
-use kubeadm_options::Node;
+use kubeadm_node::Node;
+use pki::x509::CertificateSource;
 use records::{Finding, Rule, Severity, Status};
-use x509::CertificateSource;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
@@ -145,8 +145,9 @@ fn check_expiry(node: &Node) -> cli::Result<Vec<Finding>> {
     for pod in StaticPod::ALL {
         for path in node.pods().certificate_files(pod).context("reading the static pods")? {
             let content = node.read(&path)?.unwrap_or_default();
-            let mut certificates = x509::parse_certificates(&content).unwrap_or_default();
-            for entry in x509::kubeconfig_certificates(&String::from_utf8_lossy(&content)).unwrap_or_default()
+            let mut certificates = pki::x509::parse_certificates(&content).unwrap_or_default();
+            for entry in
+                pki::x509::kubeconfig_certificates(&String::from_utf8_lossy(&content)).unwrap_or_default()
             {
                 if let (true, CertificateSource::Embedded(chain)) =
                     (entry.field.starts_with("users"), entry.source)

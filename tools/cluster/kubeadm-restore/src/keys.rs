@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::time::Instant;
 
-use backup_archive::{Archive, NodeFile};
+use archive::backup::{Archive, NodeFile};
 use cli::{Context, Error};
 use cluster_records::{AppliedDirectory, AppliedDocument, zabbix};
 use kubeadm::OfflineConfig;
 use kubeadm::backup::ENCRYPTION_FLAG;
 use kubeadm::static_pod::StaticPod;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use serde_json::json;
 
 use crate::state::STATE_DIR;
@@ -49,10 +49,12 @@ pub(crate) fn files_to_restore(node: &Node, archive: &Archive) -> cli::Result<Ve
             _ if path == zabbix::Secrets::PATH || path == zabbix::DUMP_PATH => current.is_empty(),
             Some(("sa", "key" | "pub")) => true,
             // A CA that is intact stays: it may have been extended since the backup.
-            Some((base, "crt")) if CA_NAMES.contains(&base) => x509::parse_certificates(&current).is_err(),
+            Some((base, "crt")) if CA_NAMES.contains(&base) => {
+                pki::x509::parse_certificates(&current).is_err()
+            }
             Some((base, "key")) if CA_NAMES.contains(&base) => {
                 let certificate = node.read(&format!("{directory}/{base}.crt"))?.unwrap_or_default();
-                let is_intact = x509::parse_certificates(&certificate).is_ok();
+                let is_intact = pki::x509::parse_certificates(&certificate).is_ok();
                 !is_intact || (!is_key_of(&current, &certificate) && is_key_of(&file.content, &certificate))
             }
             Some((base, _)) if OWN_CERTIFICATES.iter().any(|(own, _)| *own == base) => false,
@@ -89,8 +91,8 @@ pub(crate) fn missing_certificates(
         let (key, certificate) = (read("key")?, read("crt")?);
         // A key of an unknown type is no reason to replace a certificate.
         let is_unknown_key = !key.is_empty()
-            && x509::public_key(&key).is_err()
-            && x509::parse_certificates(&certificate).is_ok();
+            && pki::x509::public_key(&key).is_err()
+            && pki::x509::parse_certificates(&certificate).is_ok();
         if !is_key_of(&key, &certificate) && !is_unknown_key {
             missing.push((format!("{directory}/{base}"), phase));
         }
@@ -107,7 +109,7 @@ pub(crate) fn issue_certificate(
     deadline: Instant,
 ) -> cli::Result<()> {
     let saved = archive.file(&format!("{}/apiserver.crt", archive.metadata.certificates_dir));
-    let saved = saved.and_then(|file| x509::parse_certificates(&file.content).ok()?.into_iter().next());
+    let saved = saved.and_then(|file| pki::x509::parse_certificates(&file.content).ok()?.into_iter().next());
     let node_name = node.etcd.as_ref().and_then(|etcd| etcd.flag("--name")).unwrap_or(&node.host.name);
     let config = OfflineConfig { node_name, api_certificate: saved.as_ref() }.render(&node.root);
     let config_path = format!("{STATE_DIR}/kubeadm.yaml");
@@ -148,8 +150,8 @@ fn certificates_dir<'a>(node: &'a Node, archive: &'a Archive) -> &'a str {
 }
 
 fn is_key_of(key: &[u8], certificate: &[u8]) -> bool {
-    let chain = x509::parse_certificates(certificate).unwrap_or_default();
-    x509::public_key(key).is_ok_and(|key| chain.iter().any(|certificate| certificate.public_key == key))
+    let chain = pki::x509::parse_certificates(certificate).unwrap_or_default();
+    pki::x509::public_key(key).is_ok_and(|key| chain.iter().any(|certificate| certificate.public_key == key))
 }
 
 /// Without a manifest, any file may be needed.

@@ -114,7 +114,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
 use cluster_records::EtcdRestore;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use platform::Role;
 
 use crate::agreement::Restore;
@@ -188,7 +188,7 @@ struct RestoreArgs {
 
 impl NodeArgs {
     fn open(&self) -> cli::Result<(Node, Backup)> {
-        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        let node = kube_options::kubeadm::open_node(&self.file, self.host.as_deref(), &self.root)?;
         if !node.host.has_role(Role::ControlPlane) {
             let context = format!("reading the static pods of {}", node.host.name);
             return Err(Error::invalid(context, "it is not a control plane in the platform"));

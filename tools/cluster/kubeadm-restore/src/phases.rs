@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use backup_archive::NodeFile;
+use archive::backup::NodeFile;
 use cli::{Answer, Context, Error, Out, StepReporter};
 use kubeadm::Operation;
 use kubeadm::static_pod::{self, StaticPod};
-use kubeadm_options::{Node, poll};
+use kubeadm_node::{Node, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use records::{Action, Change, NextStep};

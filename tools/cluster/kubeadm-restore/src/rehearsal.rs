@@ -9,9 +9,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use backup_archive::Archive;
+use archive::backup::Archive;
 use cli::{Context, Error, Out, StepReporter};
-use kubeadm_options::{Node, poll};
+use kubeadm_node::{Node, poll};
 use nix::sched::{CloneFlags, unshare};
 use records::{Finding, Rule, Severity, Status};
 use serde::de::IgnoredAny;

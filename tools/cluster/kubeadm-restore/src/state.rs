@@ -1,7 +1,7 @@
 //! The stored progress of a host's latest restore.
 
 use cli::Context;
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const STATE_DIR: &str = "/var/lib/bareplane/restore";

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Context, Error};
 use cluster_records::EtcdRestore;
 use etcd::{Client, Tls};
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use platform::Host;
 
 use crate::backup::Backup;

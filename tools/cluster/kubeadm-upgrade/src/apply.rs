@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Out, StepReporter};
 use kubeadm::static_pod::StaticPod;
 use kubeadm::{Addon, RunError};
-use kubeadm_options::poll;
+use kubeadm_node::poll;
 use node::package_manager::{Package, PackageManager};
 use process::{ProcessExit, RunOutput, StopSignal};
 use records::{Change, Finding, Status, Step};

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cli::Context;
 use kubeadm::static_pod::StaticPod;
 use kubeadm::{ADMIN_CONF, KUBELET_CONF, Stage};
-use kubeadm_options::Node;
+use kubeadm_node::Node;
 use platform::Role;
 use process::{RunOptions, RunOutput};
 

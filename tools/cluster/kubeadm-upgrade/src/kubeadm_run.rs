@@ -11,7 +11,7 @@ use cli::{Context, Error};
 use files::Attributes;
 use kubeadm::static_pod::{PodError, StaticPod};
 use kubeadm::{Addon, Invocation, KUBELET_INSTANCE_CONFIG, RunError};
-use kubeadm_options::poll;
+use kubeadm_node::poll;
 use process::StopSignal;
 use serde_json::json;
 

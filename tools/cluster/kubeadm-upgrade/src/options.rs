@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 use cli::Input;
-use kubeadm_options::Node;
 
 use crate::installation::Installation;
 use crate::programs::Programs;
@@ -89,7 +88,7 @@ impl RepositoryArgs {
 
 impl NodeArgs {
     pub(crate) fn open(&self) -> cli::Result<Installation> {
-        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        let node = kube_options::kubeadm::open_node(&self.file, self.host.as_deref(), &self.root)?;
         Ok(Installation {
             target: Target::new(&node.platform, &node.host)?,
             programs: Programs::new(self.programs.clone(), node.is_live),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use cli::{Context, Error};
 use kubeadm::static_pod::{Manifest, StaticPod};
 use kubeadm::{Addon, KUBELET_INSTANCE_CONFIG};
-use kubeadm_options::DryRun;
+use kubeadm_node::DryRun;
 use serde_json::{Value, json};
 
 use crate::installation::{Installation, KUBEADM_FLAGS, SOCKET_FLAG};

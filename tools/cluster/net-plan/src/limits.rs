@@ -1,9 +1,9 @@
 //! Checks the networks against the size limits of kubeadm and Calico, and the MTU after encapsulation.
 
-use cidr::limits::{self, Encapsulation, Violation};
-use cidr::{Cidr, Family};
 use platform::Encap;
 use records::Finding;
+use values::cidr::limits::{self, Encapsulation, Violation};
+use values::cidr::{Cidr, Family};
 
 use crate::plan::{Network, NetworkKind, NetworkPlan};
 

@@ -49,7 +49,7 @@ fn overlap_finding(plan: &NetworkPlan, network: &Network, other_network: &Networ
 }
 
 fn check_reserved(plan: &NetworkPlan, network: &Network) -> Option<Finding> {
-    let range = cidr::reserved_ranges().find(|range| range.cidr.overlaps(&network.cidr))?;
+    let range = values::cidr::reserved_ranges().find(|range| range.cidr.overlaps(&network.cidr))?;
     let reason = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
     let cidr_text = network.cidr.to_string();
     let finding = if range.is_overlap_tolerable {
@@ -64,8 +64,8 @@ fn public_network_finding(plan: &NetworkPlan, network: &Network) -> Finding {
     let reason =
         "not a private network: the owners of these addresses cannot be reached from here".to_owned();
     let private_ranges = match network.cidr.family() {
-        cidr::Family::V4 => ("10.0.0.0/8, 172.16.0.0/12 or 192.168.0.0/16", "RFC 1918"),
-        cidr::Family::V6 => ("fd00::/8", "RFC 4193"),
+        values::cidr::Family::V4 => ("10.0.0.0/8, 172.16.0.0/12 or 192.168.0.0/16", "RFC 1918"),
+        values::cidr::Family::V6 => ("fd00::/8", "RFC 4193"),
     };
     Finding {
         want: Some(format!("a part of {}", private_ranges.0)),

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use cidr::Cidr;
 use platform::{Platform, Problem};
 use records::{Finding, Severity, Status};
+use values::cidr::Cidr;
 
 /// The kind of endpoint that a network provides addresses for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use cidr::{Cidr, Family};
 use records::Finding;
 use serde::Deserialize;
+use values::cidr::{Cidr, Family};
 
 use crate::plan::NetworkPlan;
 

@@ -1,7 +1,7 @@
 //! Suggests free replacements for pod and service networks that conflict.
 
-use cidr::{Cidr, Family};
 use records::Difference;
+use values::cidr::{Cidr, Family};
 
 use crate::plan::{Network, NetworkKind, NetworkPlan};
 use crate::route::Route;
@@ -16,7 +16,7 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
         plan.vips().filter_map(|(_, vip)| Cidr::enclosing(vip, if vip.is_ipv4() { 32 } else { 128 })),
     );
     occupied_cidrs.extend(routes.iter().filter_map(Route::external_destination));
-    occupied_cidrs.extend(cidr::reserved_ranges().map(|range| range.cidr));
+    occupied_cidrs.extend(values::cidr::reserved_ranges().map(|range| range.cidr));
     let (mut replacements, mut unresolved_paths) = (Vec::new(), Vec::new());
     for network in internal_networks {
         let is_free = |cidr: &Cidr| occupied_cidrs.iter().all(|other| !other.overlaps(cidr));

@@ -116,7 +116,7 @@ impl Masks {
     fn new(patterns: &[String]) -> cli::Result<Self> {
         let mut masks = Self::default();
         for (index, pattern) in patterns.iter().enumerate() {
-            log_masks::Regex::new(pattern).invalid(format!("reading logging.masks[{index}]"))?;
+            log_formats::masks::Regex::new(pattern).invalid(format!("reading logging.masks[{index}]"))?;
             masks.options.push(format!("--mask={pattern}"));
             masks.variables += &environment(&format!("MASK{index}={pattern}"));
             masks.shell_options += &format!(" --mask=\"$MASK{index}\"");

@@ -1,8 +1,8 @@
 //! Renders the Zabbix agent's configuration, and the timers for checks and BMCs.
 
 use cli::{Context, Error};
-use host_records::HostEntry;
 use platform::{Host, Platform, Role};
+use records::HostEntry;
 
 use crate::section::{Section, Setting};
 use crate::sources::{

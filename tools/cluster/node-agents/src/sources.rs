@@ -200,7 +200,7 @@ fn file_name(path: &str) -> &str {
 }
 
 fn read_ca(file: &Path) -> Result<String> {
-    let bundle = x509::Bundle::read(file).context("reading")?;
+    let bundle = pki::x509::Bundle::read(file).context("reading")?;
     for omission in bundle.omissions() {
         cli::warn_once(
             format!("{}: {omission}", file.display()),

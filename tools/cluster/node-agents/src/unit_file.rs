@@ -1,6 +1,6 @@
 //! Writes the agents' systemd units.
 
-pub(crate) use ::unit_file::{environment, exec_start};
+pub(crate) use values::unit_file::{environment, exec_start};
 
 pub(crate) const HEADER: &str = "# Managed by node-agents(1): change the platform document instead.\n";
 

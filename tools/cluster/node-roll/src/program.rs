@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use host_records::HostEntry;
+use records::HostEntry;
 use ssh::remote;
 
 use crate::cluster::Cluster;
@@ -52,9 +52,9 @@ impl<'a> Programs<'a> {
     fn shell_args(&self, host: &str, line: &str) -> Result<Vec<String>> {
         let entry = self.entry(host)?;
         let quoted = HostEntry {
-            cluster: quoting::shell_word(&entry.cluster),
-            os: entry.os.as_deref().map(quoting::shell_word),
-            interface: entry.interface.as_deref().map(quoting::shell_word),
+            cluster: values::quoting::shell_word(&entry.cluster),
+            os: entry.os.as_deref().map(values::quoting::shell_word),
+            interface: entry.interface.as_deref().map(values::quoting::shell_word),
             ..entry.clone()
         };
         Ok(vec!["sh".into(), "-c".into(), remote::expand_placeholders(line, &quoted).map_err(invalid)?])

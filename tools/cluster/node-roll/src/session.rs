@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use cli::Context;
 use cluster_records::SshError;
-use host_records::HostEntry;
+use records::HostEntry;
 use ssh::{classify, client, remote};
 
 use crate::ConnectionArgs;
@@ -89,7 +89,7 @@ impl Session {
         let password =
             secret.map_err(|reason| invalid(&reason))?.as_ref().map(cli::read_secret).transpose()?;
         let sudo = remote::Sudo::new(host, options.become_root, password).map_err(invalid)?;
-        let agent = quoting::shell_word(&format!("{commands_dir}/node-roll"));
+        let agent = values::quoting::shell_word(&format!("{commands_dir}/node-roll"));
         let mut command = Command::new(&options.ssh);
         command
             .args(client::batch_args(*options.connect_timeout, options.accept_new, Vec::new()))

@@ -100,7 +100,7 @@ impl Binding {
     pub(crate) fn role_options(&self) -> String {
         let namespace =
             self.metadata.namespace.as_ref().map_or_default(|name| format!(" --namespace {name}"));
-        format!("--role {}{namespace}", quoting::shell_word(&self.role_ref.name))
+        format!("--role {}{namespace}", values::quoting::shell_word(&self.role_ref.name))
     }
 
     pub(crate) fn delete(&self, step: &mut Step) -> Result {

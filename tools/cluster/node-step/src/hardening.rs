@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use base_image_records::AuditFinding;
 use cli::Context;
+use cluster_records::AuditFinding;
 use process::ProcessExit;
 use records::{Change, Finding, Status};
 

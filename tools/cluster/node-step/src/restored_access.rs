@@ -73,7 +73,7 @@ fn grant_again(user: &str, binding: &Binding) -> NextStep {
         on: "the operator's machine".into(),
         command: format!(
             "cluster-kubeconfig --user {} {} --out FILE PLATFORM",
-            quoting::shell_word(user),
+            values::quoting::shell_word(user),
             binding.role_options()
         ),
         why: format!(

@@ -54,7 +54,7 @@ pub(crate) fn arm(step: &Step, args: &Args, undo: &Undo) -> Result {
     let service = format!(
         "[Unit]\nDescription=Undo an unconfirmed change\nDocumentation=man:node-step(1)\nAfter=ssh.service sshd.service\n\n\
          [Service]\nType=oneshot\nRestart=on-failure\nRestartSec=30\n{}\n[Install]\nWantedBy=multi-user.target\n",
-        unit_file::exec_start(&[&program, "rollback", "apply"], false)
+        values::unit_file::exec_start(&[&program, "rollback", "apply"], false)
     );
     write(&format!("{UNIT_DIR}/{SERVICE}"), &service)?;
     write(

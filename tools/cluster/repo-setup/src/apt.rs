@@ -411,9 +411,10 @@ fn install_key(
     }
     let current_key = installed_bytes
         .as_deref()
-        .and_then(|installed_bytes| openpgp::parse(installed_bytes).ok())
+        .and_then(|installed_bytes| pki::openpgp::parse(installed_bytes).ok())
         .map(|keyring| keyring.bytes);
-    if current_key.is_some() && current_key == openpgp::parse(&content).ok().map(|keyring| keyring.bytes) {
+    if current_key.is_some() && current_key == pki::openpgp::parse(&content).ok().map(|keyring| keyring.bytes)
+    {
         let reason = "apt expects .asc for armoured keys and .gpg for binary ones, and ignores a mismatch";
         report.fail_fixable("key-form", reason).file(path).reference("hobby-kube/provisioning#86");
     } else {

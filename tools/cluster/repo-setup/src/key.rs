@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use file_transaction::InspectionReport;
-use openpgp::{Encoding, Key, Keyring};
+use pki::openpgp::{Encoding, Key, Keyring};
 
 use crate::repository::Repository;
 
@@ -39,7 +39,7 @@ pub(crate) fn validate(
     policy: &KeyPolicy,
     report: &mut InspectionReport,
 ) -> Option<Keyring> {
-    let keyring = match openpgp::parse(bytes) {
+    let keyring = match pki::openpgp::parse(bytes) {
         Ok(keyring) => keyring,
         Err(error) => {
             report
@@ -189,7 +189,7 @@ mod tests {
         let key = |expires, revoked| Key {
             expires_at: expires,
             is_revoked: revoked,
-            ..openpgp::parse(ARMOURED_KEY).unwrap().keys.remove(0)
+            ..pki::openpgp::parse(ARMOURED_KEY).unwrap().keys.remove(0)
         };
         let status = |key: &Key, now| {
             let mut report = InspectionReport::new("t", "h");
@@ -206,9 +206,9 @@ mod tests {
 
     #[test]
     fn warns_of_an_expired_signing_subkey() {
-        let mut key = openpgp::parse(ARMOURED_KEY).unwrap().keys.remove(0);
+        let mut key = pki::openpgp::parse(ARMOURED_KEY).unwrap().keys.remove(0);
         let fingerprint = key.fingerprint.clone();
-        key.subkeys = vec![openpgp::Subkey {
+        key.subkeys = vec![pki::openpgp::Subkey {
             fingerprint,
             created_at: 1,
             expires_at: Some(100),
@@ -229,8 +229,8 @@ mod tests {
 
     #[test]
     fn converts_the_key_to_the_format_of_its_extension() {
-        let armoured_keyring = openpgp::parse(ARMOURED_KEY).unwrap();
-        let binary_keyring = openpgp::parse(&armoured_keyring.bytes).unwrap();
+        let armoured_keyring = pki::openpgp::parse(ARMOURED_KEY).unwrap();
+        let binary_keyring = pki::openpgp::parse(&armoured_keyring.bytes).unwrap();
         assert!(
             matches_extension("/k.asc", &armoured_keyring)
                 && !matches_extension("/k.gpg", &armoured_keyring)
@@ -239,13 +239,15 @@ mod tests {
         assert_eq!(encode_for_path("/k.gpg", &armoured_keyring, ARMOURED_KEY), armoured_keyring.bytes);
         assert_eq!(encode_for_path("/k.asc", &armoured_keyring, ARMOURED_KEY), ARMOURED_KEY);
         assert_eq!(
-            openpgp::parse(&encode_for_path("/k.asc", &binary_keyring, &binary_keyring.bytes)).unwrap().keys,
+            pki::openpgp::parse(&encode_for_path("/k.asc", &binary_keyring, &binary_keyring.bytes))
+                .unwrap()
+                .keys,
             armoured_keyring.keys
         );
         let two_key_blocks = [ARMOURED_KEY, ARMOURED_KEY].concat();
         let joined_keyring =
-            encode_for_path("/k.asc", &openpgp::parse(&two_key_blocks).unwrap(), &two_key_blocks);
-        let joined_keyring = openpgp::parse(&joined_keyring).unwrap();
+            encode_for_path("/k.asc", &pki::openpgp::parse(&two_key_blocks).unwrap(), &two_key_blocks);
+        let joined_keyring = pki::openpgp::parse(&joined_keyring).unwrap();
         assert_eq!((joined_keyring.block_count, joined_keyring.keys.len()), (1, 2));
     }
 }

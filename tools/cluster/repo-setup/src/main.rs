@@ -425,7 +425,7 @@ impl SetupArgs {
 /// Reads the key file named on the command line, if any.
 fn read_key_file(path: Option<&Path>) -> cli::Result<Option<KeyFile>> {
     let read_key = |path: &Path| -> cli::Result<KeyFile> {
-        let bytes = files::read(path, openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
+        let bytes = files::read(path, pki::openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
         Ok(KeyFile { path: path.display().to_string(), bytes })
     };
     path.map(read_key).transpose()

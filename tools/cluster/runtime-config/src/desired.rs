@@ -79,12 +79,12 @@ impl DesiredConfig {
     }
 
     /// Replaces the text of each registry's `ca` with its certificates alone.
-    pub(crate) fn parse_registry_cas(&mut self) -> x509::Result<()> {
+    pub(crate) fn parse_registry_cas(&mut self) -> pki::x509::Result<()> {
         let registries =
             self.registry_secrets.as_object_mut().into_iter().flat_map(serde_json::Map::values_mut);
         for ca in registries.filter_map(|secrets| secrets.get_mut("ca")) {
             if let Some(text) = ca.as_str().filter(|text| !text.is_empty()) {
-                *ca = x509::Bundle::parse(text.as_bytes())?.to_pem().into();
+                *ca = pki::x509::Bundle::parse(text.as_bytes())?.to_pem().into();
             }
         }
         Ok(())

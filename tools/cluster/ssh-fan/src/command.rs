@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cli::{Error, Input, Out};
 use cluster_records::{SshError, SshResult};
-use host_records::HostEntry;
+use records::HostEntry;
 use serde_json::Value;
 use ssh::remote;
 
@@ -64,7 +64,7 @@ impl RemoteCommand {
         let quoted_args = self
             .args
             .iter()
-            .map(|arg| remote::expand_placeholders(arg, host).map(|arg| quoting::shell_word(&arg)));
+            .map(|arg| remote::expand_placeholders(arg, host).map(|arg| values::quoting::shell_word(&arg)));
         Ok(quoted_args.collect::<Result<Vec<_>, _>>()?.join(" "))
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cli::{Context, Error};
 use cluster_records::{SshError, SshResult};
-use host_records::HostEntry;
+use records::HostEntry;
 
 use crate::scheduler::Operation;
 use crate::session::Task;

@@ -103,8 +103,8 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
-use host_records::HostEntry;
 use process::StopSignal;
+use records::HostEntry;
 
 use crate::command::RemoteCommand;
 use crate::copy::FileCopy;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use cli::{Error, Input};
 use fault::SecretRef;
-use host_records::HostEntry;
+use records::HostEntry;
 use ssh::CountOrPercent;
 use ssh::remote::Sudo;
 

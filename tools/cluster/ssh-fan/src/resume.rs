@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use cli::{Error, Input};
-use host_records::HostEntry;
+use records::HostEntry;
 use serde_json::Value;
 
 const MAX_FILE_BYTES: u64 = 1 << 30;

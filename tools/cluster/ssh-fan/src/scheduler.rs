@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Out, Progress};
 use cluster_records::{SshError, SshResult};
-use host_records::HostEntry;
 use process::{ProcessOutcome, ProcessSet, StopSignal};
+use records::HostEntry;
 use ssh::classify;
 
 use crate::options::ScheduleArgs;

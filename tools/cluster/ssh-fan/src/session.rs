@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use cluster_records::{SshError, SshResult};
 use data_encoding::BASE64;
-use host_records::HostEntry;
 use process::{CapturedOutput, OutputSink, ProcessExit, ProcessOutcome, ProcessSpec};
+use records::HostEntry;
 use ssh::remote::{self, Sudo};
 use ssh::{classify, client};
 

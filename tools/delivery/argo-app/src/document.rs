@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::{Value, json};
 use yaml::Problem;
-use yaml_edit::format_scalar;
+use yaml::edit::format_scalar;
 
 use crate::metadata::BOOKKEEPING_ANNOTATIONS;
 

@@ -57,7 +57,7 @@ impl Git<'_> {
         self.run_local(&["init", "--quiet"])?;
         // Both sides of a merge request append to a release log, and both lines are true.
         let info = self.dir.join(".git/info");
-        let attributes = format!("*{} merge=union\n", release_log::SUFFIX);
+        let attributes = format!("*{} merge=union\n", app_files::release_log::SUFFIX);
         std::fs::create_dir_all(&info)
             .and_then(|()| std::fs::write(info.join("attributes"), attributes))
             .map_err(|error| FailureReason::unavailable("git", format!("preparing the clone: {error}")))
@@ -145,7 +145,7 @@ impl Git<'_> {
 
     /// Returns a text that is equal for equal staged files, apart from release logs.
     pub(crate) fn staged_content(&self) -> Result<String, FailureReason> {
-        self.run_local_text(&["ls-files", "--stage", "--", &format!(":!*{}", release_log::SUFFIX)])
+        self.run_local_text(&["ls-files", "--stage", "--", &format!(":!*{}", app_files::release_log::SUFFIX)])
     }
 
     /// Returns the names of the files that `git diff` shows with these arguments.
@@ -295,7 +295,8 @@ impl Git<'_> {
 
 /// Leaves out the release logs, unless nothing else has changed. They only describe the change, with its time.
 pub(crate) fn without_release_logs(files: &[String]) -> Vec<String> {
-    let others: Vec<_> = files.iter().filter(|file| !file.ends_with(release_log::SUFFIX)).cloned().collect();
+    let others: Vec<_> =
+        files.iter().filter(|file| !file.ends_with(app_files::release_log::SUFFIX)).cloned().collect();
     if others.is_empty() { files.to_vec() } else { others }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quoting::yaml_string;
+use values::quoting::yaml_string;
 
 use crate::gitlab_secrets::ProjectVariables;
 use crate::pattern;

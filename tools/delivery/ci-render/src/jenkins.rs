@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quoting::shell_word;
+use values::quoting::shell_word;
 
 use crate::groovy::{self, BlockWriter};
 use crate::jenkins_order::Order;

@@ -3,7 +3,7 @@
 //! Both run them with `set -e`, which ignores a failure after `!` or to the left of `&&`. A status check
 //! follows each such command. `[ … ] && COMMAND` remains a condition, as in any shell.
 
-use shell_script::{Pipeline, Separator};
+use app_files::shell_script::{Pipeline, Separator};
 
 use crate::pipeline::Variable;
 
@@ -25,7 +25,7 @@ impl Script {
     /// Prepares the items of `run`. Items that depend on each other are joined.
     pub(crate) fn new(items: &[String]) -> Self {
         let source = items.join("\n") + "\n";
-        let parsed = shell_script::parse(&source);
+        let parsed = app_files::shell_script::parse(&source);
         let (has_pipe, has_trace) = (has_pipe(&parsed.pipelines), has_trace(&parsed.pipelines));
         let mut script = Self { commands: Vec::new(), has_pipe, has_trace, warnings: Vec::new() };
         let mut separators = parsed.separators.iter().peekable();
@@ -144,7 +144,7 @@ fn has_trace(pipelines: &[Pipeline]) -> bool {
 /// Returns the command that exports the variables, if there are any.
 pub(crate) fn export<'a>(variables: impl Iterator<Item = &'a Variable>) -> Option<String> {
     let assignments: String =
-        variables.map(|(name, value)| format!(" {name}={}", quoting::shell_word(value))).collect();
+        variables.map(|(name, value)| format!(" {name}={}", values::quoting::shell_word(value))).collect();
     (!assignments.is_empty()).then(|| format!("export{assignments}"))
 }
 

@@ -1,7 +1,7 @@
 //! Applies `--set` and `--set-literal`.
 
 use cli::Error;
-use yaml_edit::{Node, Style, Value};
+use yaml::edit::{Node, Style, Value};
 
 use crate::document::Documents;
 use crate::edit::Editor;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use app_files::release_log::{Action, Release};
 use cli::{Answer, Context, Out};
 use oci::Reference;
-use release_log::{Action, Release};
 
 use crate::file::{self, EditedFile};
 use crate::history::History;

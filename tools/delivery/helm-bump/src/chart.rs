@@ -2,7 +2,7 @@
 
 use cli::Error;
 use version::SemanticVersion;
-use yaml_edit::{Node, Stream};
+use yaml::edit::{Node, Stream};
 
 use crate::file::EditedFile;
 use crate::path::Path;

@@ -1,7 +1,7 @@
 //! Adds keys and Helm parameters to a file.
 
 use cli::Error;
-use yaml_edit::Node;
+use yaml::edit::Node;
 
 use crate::edit::Editor;
 use crate::path::{LookupError, Path, Step};
@@ -96,11 +96,11 @@ impl Editor<'_, '_> {
         let mut entry_text = String::new();
         for key in keys.iter().rev() {
             let value = if entry_text.is_empty() {
-                yaml_edit::double_quote(text)
+                yaml::edit::double_quote(text)
             } else {
                 format!("{{{entry_text}}}")
             };
-            let key = if is_json { yaml_edit::double_quote(key) } else { format_key(key) };
+            let key = if is_json { yaml::edit::double_quote(key) } else { format_key(key) };
             entry_text = format!("{key}: {value}");
         }
         if let Some((key, value)) = parent.entries().last() {
@@ -124,8 +124,8 @@ impl Editor<'_, '_> {
         }
         let indent = " ".repeat(dash.len());
         let lines = [
-            format!("{dash}name: {}", yaml_edit::double_quote(&path.to_string())),
-            format!("{indent}value: {}", yaml_edit::double_quote(text)),
+            format!("{dash}name: {}", yaml::edit::double_quote(&path.to_string())),
+            format!("{indent}value: {}", yaml::edit::double_quote(text)),
             format!("{indent}{force_key}: true"),
         ];
         self.insert_lines(last, &lines, 2, path, text);
@@ -153,7 +153,7 @@ fn mapping_keys(steps: &[Step]) -> Option<Vec<&str>> {
 fn nested_key_lines(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
     let line = |(depth, key): (usize, &&str)| {
         let value = if depth + 1 == keys.len() {
-            format!(" {}", yaml_edit::double_quote(text))
+            format!(" {}", yaml::edit::double_quote(text))
         } else {
             String::new()
         };
@@ -166,5 +166,5 @@ fn nested_key_lines(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
 fn format_key(key: &str) -> String {
     let is_plain = key.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter))
         && key.starts_with(|letter: char| letter.is_ascii_alphabetic());
-    if is_plain { key.to_owned() } else { yaml_edit::double_quote(key) }
+    if is_plain { key.to_owned() } else { yaml::edit::double_quote(key) }
 }

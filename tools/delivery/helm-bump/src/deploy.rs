@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use app_files::release_log::{Action, Release};
 use cli::{Answer, Context, Error, Input, Out};
 use oci::{Digest, Reference};
-use release_log::{Action, Release};
 
 use crate::change::{self, Change, now};
 use crate::chart::ChartEdits;

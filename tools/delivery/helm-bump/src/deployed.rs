@@ -6,9 +6,9 @@
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
+use app_files::release_log::{Action, Deployment, Log, Release, Timeline};
 use cli::Context;
 use oci::Reference;
-use release_log::{Action, Deployment, Log, Release, Timeline};
 
 use crate::file::EditedFile;
 use crate::git::{Commit, Repository};

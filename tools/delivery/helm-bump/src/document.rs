@@ -3,7 +3,7 @@
 //! The lines of a literal block (`values: |`) are YAML with a common indentation. Their nodes replace the block in
 //! the tree, with the positions they have in the file, so that they are edited like any other value.
 
-use yaml_edit::{Node, Stream, Style, Value};
+use yaml::edit::{Node, Stream, Style, Value};
 
 pub(crate) struct Documents<'t> {
     /// The file as a YAML parser reads it.
@@ -15,7 +15,7 @@ pub(crate) struct Documents<'t> {
 }
 
 impl<'t> Documents<'t> {
-    pub(crate) fn parse(text: &'t str) -> Result<Self, yaml_edit::Error> {
+    pub(crate) fn parse(text: &'t str) -> Result<Self, yaml::edit::Error> {
         let stream = Stream::parse(text)?;
         let (mut expanded_roots, mut unread_lines) = (Vec::new(), Vec::new());
         if stream.documents.iter().any(|document| has_inline_values(&document.root, "")) {

@@ -2,7 +2,7 @@
 
 use cli::Context;
 use delivery_records::ChartValue;
-use yaml_edit::{Edits, Node, Stream, Style, Value};
+use yaml::edit::{Edits, Node, Stream, Style, Value};
 
 use crate::path::Path;
 
@@ -27,7 +27,7 @@ impl<'s, 't> Editor<'s, 't> {
     pub(crate) fn set_string(&mut self, path: &Path, node: &Node, text: &str) -> cli::Result<()> {
         let edits_before = self.edits.len();
         if self.is_json_literal(node) {
-            self.edits.replace(node.range.clone(), yaml_edit::double_quote(text));
+            self.edits.replace(node.range.clone(), yaml::edit::double_quote(text));
         } else {
             self.edits.set_text(node, text).context(self.error_context())?;
         }

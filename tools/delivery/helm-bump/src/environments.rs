@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use app_files::release_log::Release;
 use cli::{Error, Input};
 use oci::Reference;
-use release_log::Release;
-use yaml_edit::Node;
+use yaml::edit::Node;
 
 use crate::file::{self, EditedFile};
 use crate::git::Repository;

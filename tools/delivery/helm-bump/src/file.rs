@@ -12,7 +12,7 @@ use crate::document::Documents;
 use crate::edit::Editor;
 use crate::{chart, pending};
 
-const MAX_FILE_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
+const MAX_FILE_BYTES: u64 = yaml::edit::MAX_BYTES as u64;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 

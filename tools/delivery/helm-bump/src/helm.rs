@@ -13,7 +13,7 @@ use std::{fmt, fs, io};
 
 use cli::{Context, Error, Input};
 use process::{ProcessExit, RunOptions};
-use yaml_edit::Stream;
+use yaml::edit::Stream;
 
 use crate::file::{EditedFile, split_bom};
 use crate::rendering::{Rendering, VALUES_PREFIX};
@@ -89,7 +89,7 @@ impl Helm {
             })
         };
         let read =
-            |path: &PathBuf| Input::File(path.clone()).read_text(yaml_edit::MAX_BYTES as u64).map(Rc::from);
+            |path: &PathBuf| Input::File(path.clone()).read_text(yaml::edit::MAX_BYTES as u64).map(Rc::from);
         Ok(Self {
             mode,
             chart_directory: chart.map(resolve).transpose()?,

@@ -2,10 +2,10 @@
 //!
 //! Git adds the withdrawals that the log lacks: those of a return without helm-bump, and lines that a commit has removed.
 
+use app_files::release_log::{Deployment, Release, Timeline};
 use cli::Error;
 use delivery_records::ChartImage;
 use oci::Reference;
-use release_log::{Deployment, Release, Timeline};
 
 use crate::deployed::{self, Branch};
 use crate::file::EditedFile;

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use cli::Error;
 use delivery_records::ChartImage;
 use oci::Reference;
-use yaml_edit::Stream;
+use yaml::edit::Stream;
 
 use crate::document::Documents;
 use crate::file::{EditedFile, split_bom};

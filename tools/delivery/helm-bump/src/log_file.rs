@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use app_files::release_log::Log;
 use cli::{Context, Input, Out};
-use release_log::Log;
 
 use crate::file::{EditedFile, StagedFile};
 use crate::git::Repository;
@@ -20,7 +20,7 @@ pub(crate) struct LogFile {
 /// Returns the path of a file's log.
 pub(crate) fn path_for(file: &Path) -> PathBuf {
     let mut path = file.as_os_str().to_owned();
-    path.push(release_log::SUFFIX);
+    path.push(app_files::release_log::SUFFIX);
     path.into()
 }
 

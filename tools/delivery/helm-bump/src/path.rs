@@ -4,7 +4,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use yaml_edit::{Node, Value};
+use yaml::edit::{Node, Value};
 
 /// A path from the root of a document to a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -177,7 +177,7 @@ pub(crate) fn walk<'n>(node: &'n Node, path: &mut Path, visit: &mut impl FnMut(&
 #[cfg(test)]
 mod tests {
     use super::*;
-    use yaml_edit::Stream;
+    use yaml::edit::Stream;
 
     fn path(text: &str) -> Path {
         text.parse().unwrap()

@@ -2,7 +2,7 @@
 
 use cli::Error;
 use oci::Reference;
-use yaml_edit::{Node, Stream};
+use yaml::edit::{Node, Stream};
 
 use crate::edit::Editor;
 use crate::path::{Path, walk};

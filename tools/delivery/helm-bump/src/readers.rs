@@ -1,7 +1,7 @@
 //! Rejects edits that are valid YAML, but that the program that reads the file would reject or ignore.
 
 use cli::Error;
-use yaml_edit::{Node, Stream};
+use yaml::edit::{Node, Stream};
 
 use crate::path::Path;
 
@@ -9,7 +9,7 @@ use crate::path::Path;
 /// selector.
 pub(crate) fn check(name: &str, before: &str, after: &str) -> cli::Result<()> {
     let context = format!("editing {name}");
-    if yaml_edit::is_sops_encrypted(before) {
+    if yaml::edit::is_sops_encrypted(before) {
         return Err(Error::invalid(
             context,
             "it is encrypted by SOPS, which cannot decrypt it after any edit",

@@ -1,9 +1,9 @@
 //! Finds the release of an image that a file puts into effect.
 
+use app_files::release_log::Release;
 use cli::{Context, Error};
 use delivery_records::ChartImage;
 use oci::Reference;
-use release_log::Release;
 
 use crate::file::EditedFile;
 use crate::helm::{Helm, Overrides};

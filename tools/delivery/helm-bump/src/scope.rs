@@ -1,6 +1,6 @@
 //! Finds the Helm values that a manifest passes to a chart.
 
-use yaml_edit::Node;
+use yaml::edit::Node;
 
 use crate::path::{LocatedNode, LookupError, Path, Step, walk};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use app_files::release_log::Release;
 use cli::{Answer, Context, Error, Input, Out};
 use delivery_records::ChartRelease;
 use oci::Reference;
-use release_log::Release;
 
 use crate::file::EditedFile;
 use crate::helm::{Helm, RenderMode};

@@ -1,7 +1,7 @@
 //! Finds the keys and images that a user may have meant, for the hints of errors.
 
 use oci::Reference;
-use yaml_edit::Node;
+use yaml::edit::Node;
 
 use crate::file::EditedFile;
 use crate::path::{self, Path};

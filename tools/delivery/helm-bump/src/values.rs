@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use yaml_edit::{Node, Stream, Value};
+use yaml::edit::{Node, Stream, Value};
 
 use crate::path::{LocatedNode, Path, Step, children, walk};
 use crate::scope::{self, Scope};

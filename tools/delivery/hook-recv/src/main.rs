@@ -91,7 +91,7 @@ use delivery_records::HookState;
 use fault::SecretRef;
 use process::StopSignal;
 use tokio::runtime::Builder;
-use units::Size;
+use values::units::Size;
 
 use crate::auth::Authenticator;
 use crate::filter::Filter;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
+use app_files::release_log::Release;
 use cli::{Answer, Context, Out};
 use delivery_records::{ChartImage, TagChoice};
-use release_log::Release;
 use serde::{Deserialize, Serialize};
 
 use crate::child::{self, Output};

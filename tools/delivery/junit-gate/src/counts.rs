@@ -1,8 +1,8 @@
 //! Totals the test reports, and compares the totals with the limits.
 
+use ci_options::gate::{Cause, Outcome, TestCase, UnreadReports};
+use ci_reports::junit::Report;
 use delivery_records::{CounterMismatch, TestCounts, TestFailure, TestOutcome};
-use gate_options::{Cause, Outcome, TestCase, UnreadReports};
-use junit::Report;
 
 use crate::baseline::Baseline;
 
@@ -158,7 +158,7 @@ mod tests {
             known_failures.iter().map(|(class, name)| ((*class).to_owned(), (*name).to_owned())).collect();
         tally.add(
             "a.xml",
-            junit::parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap(),
+            ci_reports::junit::parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap(),
             false,
             &mut baseline,
         );
@@ -221,7 +221,8 @@ mod tests {
     #[test]
     fn fails_on_an_error_that_appears_only_in_a_counter() {
         let mut tally = Tally::default();
-        let report = junit::parse("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
+        let report =
+            ci_reports::junit::parse("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
         tally.add("a.xml", report, false, &mut Baseline::default());
         assert_eq!(
             tally.evaluate(&LIMITS, &UnreadReports::default()).0.why,
@@ -234,7 +235,7 @@ mod tests {
         let run = |failures: &[u8], baseline: &mut Baseline| {
             let mut tally = Tally::default();
             for count in failures {
-                let report = junit::parse(&format!(
+                let report = ci_reports::junit::parse(&format!(
                     "<testsuite name='s' failures='{count}'><testcase name='a'/></testsuite>"
                 ));
                 tally.add("a.xml", report.unwrap(), false, baseline);

@@ -61,9 +61,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::SystemTime;
 
+use ci_options::gate::{JunitArgs, ReportArgs, TestCase};
 use clap::{Parser, ValueEnum};
 use cli::{Context, Input, Out};
-use gate_options::{JunitArgs, ReportArgs, TestCase};
 
 use baseline::Baseline;
 use counts::{Limits, Tally};
@@ -114,8 +114,9 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let oldest_allowed = args.newer_than.as_deref().map(modified_at).transpose()?;
     let mut baseline = args.baseline.as_ref().map(Baseline::read).transpose()?.unwrap_or_default();
     let mut tally = Tally::default();
-    let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
-    let unread_reports = args.reports.read(&["xml"], junit::parse, is_foreign, |parsed| {
+    let is_foreign =
+        |error: &ci_reports::junit::Error| matches!(error, ci_reports::junit::Error::UnexpectedRoot(_));
+    let unread_reports = args.reports.read(&["xml"], ci_reports::junit::parse, is_foreign, |parsed| {
         let report_time = parsed.file.as_deref().and_then(|file| modified_at(file).ok());
         let is_stale = oldest_allowed
             .zip(report_time)
@@ -134,7 +135,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     excessive_counters.for_each(|mismatch| cli::warn(counts::describe_mismatch(mismatch)));
     failures.iter().try_for_each(|(failure, _)| out.emit(failure))?;
     out.emit(&counts)?;
-    cases.extend(gate_options::failed_verdict("junit-gate", &counts.why));
+    cases.extend(ci_options::gate::failed_verdict("junit-gate", &counts.why));
     cases.extend(failures.into_iter().map(|(_, case)| case));
     unread_reports.answer(counts.pass)
 }

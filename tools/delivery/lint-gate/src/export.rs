@@ -58,7 +58,7 @@ fn sarif_result(entry: &LintFinding) -> Value {
         "partialFingerprints": {FINGERPRINT_KEY: entry.fingerprint},
     });
     if let Some(file) = &finding.file {
-        let mut location = json!({"artifactLocation": {"uri": quoting::percent_encode(file, "/")}});
+        let mut location = json!({"artifactLocation": {"uri": values::quoting::percent_encode(file, "/")}});
         if let Some(line) = finding.line {
             location["region"] = json!({"startLine": line});
         }
@@ -88,7 +88,8 @@ mod tests {
             ..records::Finding::default()
         };
         let entry = LintFinding { finding, level: LintLevel::Error, fingerprint: "f".into(), known: None };
-        let parsed_finding = lint::parse(&to_sarif(&[entry]).to_string()).unwrap().findings.remove(0);
+        let parsed_finding =
+            ci_reports::lint::parse(&to_sarif(&[entry]).to_string()).unwrap().findings.remove(0);
         assert_eq!(
             (parsed_finding.tool.as_str(), parsed_finding.rule.as_str(), parsed_finding.message.as_str()),
             ("t", "r", "m")

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use ci_options::gate::UnreadReports;
+use ci_reports::lint::{Diagnostic, Report};
 use cli::{Error, Input};
 use delivery_records::{LintCounts, LintFinding, LintLevel};
-use gate_options::UnreadReports;
-use lint::{Diagnostic, Report};
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
@@ -230,7 +230,7 @@ mod tests {
             .map(|findings| Baseline(findings.iter().map(|finding| finding.fingerprint.clone()).collect()));
         let mut collector = FindingCollector::new(Sources::new(dir.path()), baseline);
         let report = format!("<checkstyle><file name='/w/a.c'>{errors}</file></checkstyle>");
-        collector.add("r.xml", lint::parse(&report).unwrap());
+        collector.add("r.xml", ci_reports::lint::parse(&report).unwrap());
         collector.evaluate(LintLevel::Warning, max, &UnreadReports::default())
     }
 
@@ -263,8 +263,10 @@ mod tests {
         for reports in [&[derived][..], &[derived, native]] {
             let mut collector = FindingCollector::new(Sources::new(std::path::Path::new(".")), None);
             for report in reports {
-                collector
-                    .add("r.xml", lint::parse(&format!("<BugCollection>{report}</BugCollection>")).unwrap());
+                collector.add(
+                    "r.xml",
+                    ci_reports::lint::parse(&format!("<BugCollection>{report}</BugCollection>")).unwrap(),
+                );
             }
             collector.add_derived_findings();
             assert_eq!(collector.evaluate(LintLevel::Error, 0, &UnreadReports::default()).0.counted, 1);

@@ -68,10 +68,10 @@ mod source;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ci_options::gate::{JunitArgs, ReportArgs, TestCase};
 use clap::{Parser, ValueEnum};
 use cli::{Input, Out};
 use delivery_records::LintLevel;
-use gate_options::{JunitArgs, ReportArgs, TestCase};
 
 use findings::{Baseline, FindingCollector};
 use source::Sources;
@@ -125,15 +125,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let baseline = args.new_only.as_ref().map(Baseline::read).transpose()?;
     let mut collector = FindingCollector::new(Sources::new(&args.source), baseline);
-    let is_foreign = |error: &lint::Error| matches!(error, lint::Error::UnknownFormat(_));
-    let unread_reports = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |parsed| {
-        parsed
-            .report
-            .warnings
-            .iter()
-            .for_each(|warning| cli::warn(format!("reading {}: {warning}", parsed.name)));
-        collector.add(&parsed.name, parsed.report);
-    })?;
+    let is_foreign =
+        |error: &ci_reports::lint::Error| matches!(error, ci_reports::lint::Error::UnknownFormat(_));
+    let unread_reports =
+        args.reports.read(&["xml", "sarif", "json"], ci_reports::lint::parse, is_foreign, |parsed| {
+            parsed
+                .report
+                .warnings
+                .iter()
+                .for_each(|warning| cli::warn(format!("reading {}: {warning}", parsed.name)));
+            collector.add(&parsed.name, parsed.report);
+        })?;
     collector.add_derived_findings();
     if let [first_location, ..] = collector.missing_lines() {
         let count = collector.missing_lines().len();
@@ -162,7 +164,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             out.write(format!("{report_json:#}\n").as_bytes())?;
         }
     }
-    cases.extend(gate_options::failed_verdict("lint-gate", &counts.why));
+    cases.extend(ci_options::gate::failed_verdict("lint-gate", &counts.why));
     cases.extend(findings.iter().map(|finding| TestCase::from(&finding.finding)));
     unread_reports.answer(counts.pass)
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::{Component, Path, PathBuf};
 
-use lint::FileLocation;
+use ci_reports::lint::FileLocation;
 
 /// Larger source files are not read.
 const MAX_SOURCE_BYTES: u64 = 16 << 20;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cli::{Error, Input};
 use delivery_records::Rollout;
-use image_records::{Push, Signature, Verdict};
+use delivery_records::{Push, Signature, Verdict};
 use oci::Digest;
 use serde::Deserialize;
 

@@ -41,10 +41,10 @@ mod server;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use ci_options::gate::{Cause, JunitArgs, Outcome, TestCase};
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Error, Input, Out, RunContext};
 use delivery_records::{GateCondition, QualityGate};
-use gate_options::{Cause, JunitArgs, Outcome, TestCase};
 use http_options::{ApiClient, ServerArgs, percent_encode};
 
 use server::{ProjectStatus, ProjectStatusResponse, ReportTask, Task, TaskResponse};

@@ -34,7 +34,7 @@ use std::process::ExitCode;
 use batch_spool::Batch;
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use logging_records::WaitingBatch;
+use monitoring_records::WaitingBatch;
 
 /// Buffer size for copying rows to standard output.
 const CHUNK_BYTES: usize = 256 << 10;

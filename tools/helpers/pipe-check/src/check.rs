@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use app_files::shell_script::{Pipefail, Pipeline, Stage, UNKNOWN};
 use records::{Finding, Rule, Severity, Status};
-use shell_script::{Pipefail, Pipeline, Stage, UNKNOWN};
 
 use crate::catalog::{Catalog, Tool};
 
@@ -58,7 +58,7 @@ struct ScriptChecker<'a> {
 
 /// Checks a script and returns its findings in line order.
 pub(crate) fn script(catalog: &Catalog, target: &str, text: &str) -> Vec<Finding> {
-    let script = shell_script::parse(text);
+    let script = app_files::shell_script::parse(text);
     let lines = text.lines().collect();
     let mut checker =
         ScriptChecker { catalog, target, lines, findings: Vec::new(), reported_external: BTreeSet::new() };
@@ -261,7 +261,7 @@ impl ScriptChecker<'_> {
         match into_pipeline {
             // `--into` checks the status of every command itself, as `pipefail` would.
             Some(text) => {
-                let script = shell_script::parse(&format!("set -o pipefail; {text}"));
+                let script = app_files::shell_script::parse(&format!("set -o pipefail; {text}"));
                 let first_new_index = self.findings.len();
                 if let Some((_, reason)) = script.syntax_error {
                     self.add_finding(SYNTAX_RULE, Status::Unknown, line).current(format!("--into: {reason}"));

@@ -81,7 +81,7 @@ use std::time::{Instant, SystemTime};
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use image_records::BuiltImage;
+use delivery_records::BuiltImage;
 use oci::ImageLocation;
 use process::StopSignal;
 

@@ -122,7 +122,7 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
 }
 
 /// Writes the image to the output, with the annotations of its base and with verified digests, and describes it.
-pub(crate) fn write_image(build: &Build, args: &Args) -> cli::Result<image_records::Image> {
+pub(crate) fn write_image(build: &Build, args: &Args) -> cli::Result<delivery_records::Image> {
     let Build { source: ImageSource { store, root, .. }, base } = build;
     let mut manifest = build.source.read_document(root).context(READ_CONTEXT)?;
     if let Some(base) = base {

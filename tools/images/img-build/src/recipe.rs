@@ -8,8 +8,8 @@ use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
 
+use app_files::dockerfile::{Dockerfile, Ignore, Variables};
 use cli::{Context, Error, Input};
-use dockerfile::{Dockerfile, Ignore, Variables};
 use oci::Platform;
 use process::RunOptions;
 

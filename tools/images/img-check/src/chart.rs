@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use app_files::java::Variables;
 use cli::{Context, Error};
-use java_app::Variables;
 use process::RunOptions;
-use yaml_edit::{Node, Stream};
+use yaml::edit::{Node, Stream};
 
 const RENDER_TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -36,7 +36,7 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Container> {
     let mut helm = Command::new("helm");
     helm.args(["template", "release"]).arg(std::path::absolute(directory).context(&context)?);
     let options =
-        RunOptions { max_output_bytes: yaml_edit::MAX_BYTES, ..RunOptions::with_timeout(RENDER_TIMEOUT) };
+        RunOptions { max_output_bytes: yaml::edit::MAX_BYTES, ..RunOptions::with_timeout(RENDER_TIMEOUT) };
     let output = match process::run(&mut helm, &options) {
         Err(error) if error.source.kind() == ErrorKind::NotFound => {
             return Err(Error::invalid(context, "helm is not installed"));
@@ -54,7 +54,7 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Container> {
     container.ok_or_else(|| Error::invalid(context, "the chart has no workload"))
 }
 
-fn find_container(manifests: &str) -> Result<Option<Container>, yaml_edit::Error> {
+fn find_container(manifests: &str) -> Result<Option<Container>, yaml::edit::Error> {
     // Helm prints the manifests of dependencies, such as a database, among the chart's own.
     let is_own = |manifest: &&str| {
         !manifest.lines().any(|line| line.starts_with("# Source: ") && line.contains("/charts/"))

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use java_app::{Archive, Class, Settings};
+use app_files::java::{Archive, Class, Settings};
 use records::{Finding, Rule, Severity, Status};
 
 use crate::file_system::{FileSystem, READ};
@@ -107,7 +107,7 @@ impl<'a> ClassPath<'a> {
         if !added.insert(real_path) {
             return Ok(Vec::new());
         }
-        let damaged = |error: java_app::Error| format!("{path}: {error}");
+        let damaged = |error: app_files::java::Error| format!("{path}: {error}");
         let archive = Archive::parse(content).map_err(damaged)?;
         for name in archive
             .names()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use java_app::Variables;
+use app_files::java::Variables;
 use serde::Deserialize;
 
 use crate::chart::Container;

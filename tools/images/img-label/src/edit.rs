@@ -29,7 +29,7 @@ pub(crate) struct EditedImage {
     /// The labels of each platform after the edit.
     pub(crate) labels: Vec<(String, Labels)>,
     changes: Vec<Change>,
-    images: Vec<image_records::Image>,
+    images: Vec<delivery_records::Image>,
     skipped_platforms: Vec<String>,
     /// Whether a changed index has attestations, which refer to the old digests.
     has_attestations: bool,

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Error, Out, Progress};
-use image_records::{Push, Signature};
+use delivery_records::{Push, Signature};
 use image_signatures::{PrivateKey, SignatureStatus, Signatures};
 use oci::{ArchiveWriter, ImageLocation, ImageSource, Layout};
 use registry::{Attachment, CopyReport, CopyTarget, Permission, Registries};

@@ -51,7 +51,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use oci::{Image, ImageLocation, Platform};
 use registry::Registries;
 use serde::Serialize;

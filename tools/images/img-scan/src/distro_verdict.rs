@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use advisories::{Database, NotAffectedReason};
-use image_records::{Package, Vulnerability};
+use delivery_records::{Package, Vulnerability};
 use records::Status;
 
 pub(crate) struct DistroVerdict<'a> {

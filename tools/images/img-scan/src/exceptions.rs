@@ -3,9 +3,9 @@
 use std::time::SystemTime;
 
 use cli::{Context, Input};
-use image_records::Vulnerability;
+use delivery_records::Vulnerability;
 use records::Status;
-use vex::{ScannedImage, Statement, Vex, Waiver, Waivers};
+use sbom::vex::{ScannedImage, Statement, Vex, Waiver, Waivers};
 use yaml::{Field, Problem, Problems};
 
 /// Size limit of a VEX document.

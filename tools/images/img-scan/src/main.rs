@@ -116,7 +116,7 @@ use std::time::SystemTime;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
-use image_records::{Coverage, CoveredSet, DataState};
+use delivery_records::{Coverage, CoveredSet, DataState};
 use oci::{ImageLocation, Platform};
 use sbom::Bom;
 
@@ -191,7 +191,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         bom.list.harmless.push(note);
     }
     let mut findings = scanner.findings(&bom).context("reading the database")?;
-    let scanned_image = vex::ScannedImage::new(&bom);
+    let scanned_image = sbom::vex::ScannedImage::new(&bom);
     for vuln in &mut findings {
         exceptions.apply(&scanned_image, vuln);
     }

@@ -8,7 +8,7 @@ mod sarif;
 use std::time::SystemTime;
 
 use clap::ValueEnum;
-use image_records::{Coverage, Vulnerability};
+use delivery_records::{Coverage, Vulnerability};
 use records::Severity;
 use sbom::Bom;
 use serde::Serialize;

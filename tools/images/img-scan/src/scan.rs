@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
 use advisories::{Database, VulnerabilityMatch};
-use image_records::{
+use delivery_records::{
     Confidence, Coverage, CoveredSet, DataState, Package, PackageType, UnreadableFile, Vulnerability,
 };
 use records::{Finding, Severity, Status};
@@ -275,7 +275,7 @@ mod tests {
     /// that `second_owner` owns.
     fn scan_urllib3(version: &str, second_owner: Option<&str>) -> Vec<(String, Status, Option<String>)> {
         let mut builder = advisories::Builder::default();
-        let feed = image_records::VulnerabilityFeed {
+        let feed = delivery_records::VulnerabilityFeed {
             name: "osv".into(),
             date: None,
             sha256: String::new(),

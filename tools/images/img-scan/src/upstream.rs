@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use image_records::{Package, PackageType};
+use delivery_records::{Package, PackageType};
 use sbom::{Purl, Runtime};
 
 /// Returns the package as the database names it; `None` if no feed can know it.

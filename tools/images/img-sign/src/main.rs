@@ -64,8 +64,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
+use delivery_records::Signature;
 use fault::SecretRef;
-use image_records::Signature;
 use image_signatures::{PrivateKey, SignatureStatus, Signatures, TrustedKeys};
 use oci::{Digest, Reference};
 use registry::{Permission, Registries, Repository};

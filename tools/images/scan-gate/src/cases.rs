@@ -1,7 +1,7 @@
 //! Converts a verdict into `JUnit` test cases.
 
-use gate_options::{Cause, Outcome, TestCase};
-use image_records::{EvaluatedFinding, Verdict};
+use ci_options::gate::{Cause, Outcome, TestCase};
+use delivery_records::{EvaluatedFinding, Verdict};
 
 /// Returns a failed case for each violation, and a skipped one for each finding that is waived or in its
 /// grace period.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use image_records::{Coverage, DataState, EvaluatedFinding, Verdict, Vulnerability};
+use delivery_records::{Coverage, DataState, EvaluatedFinding, Verdict, Vulnerability};
 use records::{Severity, Status};
 
 use crate::policy::{Policy, Rules};

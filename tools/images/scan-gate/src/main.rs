@@ -78,11 +78,11 @@ mod upgrades;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
+use ci_options::gate::{JunitArgs, TestCase};
 use clap::Parser;
 use cli::{Answer, Error, Input, Out};
+use delivery_records::{Coverage, DataState, Verdict, Vulnerability};
 use fault::FaultKind;
-use gate_options::{JunitArgs, TestCase};
-use image_records::{Coverage, DataState, Verdict, Vulnerability};
 use serde::Deserialize;
 
 #[derive(Parser)]
@@ -151,7 +151,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let refused = verdicts.iter().filter(|verdict| verdict.pass == Some(false));
     let reasons: Vec<_> =
         refused.flat_map(|verdict| upgrades::summary(verdict, MAX_LOGGED_UPGRADES)).collect();
-    cases.extend(gate_options::failed_verdict("scan-gate", &reasons));
+    cases.extend(ci_options::gate::failed_verdict("scan-gate", &reasons));
     cases.extend(verdicts.iter().flat_map(cases::from_verdict));
     for verdict in &verdicts {
         if out.is_json() {

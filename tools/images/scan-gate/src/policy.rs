@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use records::Severity;
-use vex::{Waiver, Waivers};
+use sbom::vex::{Waiver, Waivers};
 use yaml::{Field, Problem, Problems, Value};
 
 /// The conditions under which an image passes.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use image_records::{EvaluatedFinding, PackageUpgrade, Verdict, Vulnerability};
+use delivery_records::{EvaluatedFinding, PackageUpgrade, Verdict, Vulnerability};
 use version::Scheme;
 
 /// Returns the upgrade of each package that has violations, the most severe first.

@@ -9,11 +9,11 @@ use std::path::Path;
 
 use advisories::Database;
 use cli::{Context, Error, Result};
+use delivery_records::VulnerabilityDatabase;
 use files::{AtomicFile, Attributes};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use image_records::VulnerabilityDatabase;
 use image_signatures::{PrivateKey, SignatureStatus, Signatures, TrustedKeys};
 use oci::{Descriptor, Manifest, Reference, VerifyingReader, media_type, to_json};
 use registry::{Permission, Registries};

@@ -9,9 +9,9 @@ use std::thread;
 use advisories::PackedAdvisory;
 use advisories::feed::{self, EntryContent, FeedEntry, FeedError, SkipReason};
 use cli::{Context, Error, Result};
+use files::text::InputReader;
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use text_input::InputReader;
 
 use crate::tree::FeedFile;
 

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use advisories::feed::{self, SkipReason};
 use advisories::{Builder, BuiltDatabase};
 use cli::{Context, Error, RejectWriter, Result};
-use image_records::VulnerabilityFeed;
+use delivery_records::VulnerabilityFeed;
 use records::Reject;
 
 use crate::Args;

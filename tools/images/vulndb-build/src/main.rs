@@ -109,9 +109,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error};
+use delivery_records::VulnerabilityDatabase;
 use fault::{FaultKind, SecretRef};
 use files::Attributes;
-use image_records::VulnerabilityDatabase;
 use image_signatures::{PrivateKey, TrustedKeys};
 use oci::Reference;
 use registry::Registries;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use advisories::Database;
-use image_records::VulnerabilityFeed;
+use delivery_records::VulnerabilityFeed;
 
 /// Smallest loss that counts as shrinking. Ordinary edits remove a few entries.
 const MIN_LOST_ENTRIES: u64 = 10;

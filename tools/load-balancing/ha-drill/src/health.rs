@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use probe::Target;
+use connection::probe::Target;
 use process::{ProcessExit, RunOptions, StopSignal};
 
 use crate::holder::{Node, find_holders};

@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cli::{Answer, Context, Error, Input, Out};
+use cluster_records::DrillHost;
 use kube_options::KubeconfigArgs;
-use load_balancing_records::DrillHost;
 use platform::{Host, Platform};
 use process::StopSignal;
 

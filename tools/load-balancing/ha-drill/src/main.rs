@@ -213,9 +213,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use load_balancing_records::{DrillPlan, DrillRequest, DrillRun, PredictedMs};
+use cluster_records::{DrillPlan, DrillRequest, DrillRun, PredictedMs};
+use connection::probe::Sample;
 use options::Options;
-use probe::Sample;
 use run::{Drill, RunError, RunOutcome};
 
 /// A run's results are unreliable if a client started more than this many milliseconds late.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use load_balancing_records::{PredictedMs, Spread};
-use probe::Sample;
+use cluster_records::{PredictedMs, Spread};
+use connection::probe::Sample;
 
 /// Outage statistics of one run. Times are relative to the start of the first request.
 #[derive(Debug, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out};
+use cluster_records::DrillObservation;
 use kube_options::KubeconfigArgs;
-use load_balancing_records::DrillObservation;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use process::StopSignal;

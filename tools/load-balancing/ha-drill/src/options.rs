@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Input, MetricsArgs, Result};
-use load_balancing_records::{Drill as DrillSummary, DrillRun, PredictedMs, Prediction};
-use probe::{LoadConfig, Target, Trust};
+use cluster_records::{Drill as DrillSummary, DrillRun, PredictedMs, Prediction};
+use connection::probe::{LoadConfig, Target, Trust};
 use process::StopSignal;
 
 use crate::argv::Argv;

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use load_balancing_records::{DrillRun, LongLivedConnections};
-use probe::{ConnectionOutcome, LoadConfig, LoadGenerator, PersistentConnections, Sample};
+use cluster_records::{DrillRun, LongLivedConnections};
+use connection::probe::{ConnectionOutcome, LoadConfig, LoadGenerator, PersistentConnections, Sample};
 
 use crate::guard::RepairGuard;
 use crate::health::{Cancellation, HealthCheck, run_command};

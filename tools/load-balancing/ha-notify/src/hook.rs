@@ -4,7 +4,7 @@ use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
 
-use load_balancing_records::{VrrpEvent, VrrpState};
+use cluster_records::{VrrpEvent, VrrpState};
 use process::{ProcessExit, RunOptions};
 
 /// A command, and the VRRP state that triggers it.
@@ -24,7 +24,7 @@ impl FromStr for Hook {
         let trigger = match state {
             "ANY" => None,
             state => Some(
-                keepalived::parse_state(state)
+                balancer::keepalived::parse_state(state)
                     .ok_or_else(|| format!("`{state}` is not a keepalived state"))?,
             ),
         };
@@ -64,8 +64,8 @@ fn environment(event: &VrrpEvent) -> [(&'static str, String); 7] {
     [
         ("VRRP_SCOPE", scope.and_then(|scope| scope.as_str().map(str::to_owned)).unwrap_or_default()),
         ("VRRP_NAME", event.name.clone()),
-        ("VRRP_STATE", keepalived::state_name(event.to).to_owned()),
-        ("VRRP_FROM", event.from.map_or_default(keepalived::state_name).to_owned()),
+        ("VRRP_STATE", balancer::keepalived::state_name(event.to).to_owned()),
+        ("VRRP_FROM", event.from.map_or_default(balancer::keepalived::state_name).to_owned()),
         ("VRRP_PRIORITY", event.priority.map_or_default(|priority| priority.to_string())),
         ("VRRP_FLAP", u8::from(event.flap).to_string()),
         ("VRRP_TIME", event.time.clone()),

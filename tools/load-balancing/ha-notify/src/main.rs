@@ -79,9 +79,9 @@ mod state;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use balancer::keepalived::Event;
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use keepalived::Event;
 
 #[derive(Parser)]
 struct Args {

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
+use balancer::keepalived::Event;
 use cli::{Context, Error, MetricsArgs, Out, Result};
+use cluster_records::{VrrpEvent, VrrpScope, VrrpState, VrrpStates};
 use files::{Attributes, Durability, Lock};
-use keepalived::Event;
-use load_balancing_records::{VrrpEvent, VrrpScope, VrrpState, VrrpStates};
 use process::StopSignal;
 
 use crate::Args;
@@ -206,7 +206,7 @@ impl EventProcessor {
             self.hooks_run += 1;
             if let Err(error) = hook_result {
                 self.failed_hooks += 1;
-                let state = keepalived::state_name(event.to);
+                let state = balancer::keepalived::state_name(event.to);
                 cli::warn(format!("running the hook of {} {state}: {error}", event.name));
             }
         }

@@ -3,8 +3,8 @@
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
-use keepalived::Event;
-use load_balancing_records::{VrrpEntry, VrrpEvent, VrrpState, VrrpStates};
+use balancer::keepalived::Event;
+use cluster_records::{VrrpEntry, VrrpEvent, VrrpState, VrrpStates};
 
 /// Transitions older than this are dropped from the state file.
 const HISTORY_RETENTION: Duration = Duration::from_hours(1);

@@ -242,7 +242,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     Ok(Answer::from(round_result.verdict.ok))
 }
 
-fn warn_about_expiring_certs(verdict: &load_balancing_records::VipCheck, limit: Duration) {
+fn warn_about_expiring_certs(verdict: &cluster_records::VipCheck, limit: Duration) {
     let limit_days = i64::try_from(limit.as_secs() / 86_400).unwrap_or(i64::MAX);
     for check in &verdict.checks {
         if let (Some(days), Some(url)) = (check.cert_days_left, &check.url)

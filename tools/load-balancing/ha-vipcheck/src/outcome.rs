@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use load_balancing_records::{Check, VipCheck};
+use cluster_records::{Check, VipCheck};
 
 /// The verdict of one round, with the timing that the watcher needs to decide whether it counts.
 #[derive(Debug)]

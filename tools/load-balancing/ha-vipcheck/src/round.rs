@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use load_balancing_records::{Check, CheckedVip, VipCheck};
-use probe::Cause;
+use cluster_records::{Check, CheckedVip, VipCheck};
+use connection::probe::Cause;
 
 use crate::outcome::{RoundResult, mark_failed, millis, passed_check};
 use crate::peers::PeerCheck;

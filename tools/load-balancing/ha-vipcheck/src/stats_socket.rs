@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use haproxy::Socket;
-use load_balancing_records::Check;
+use balancer::haproxy::Socket;
+use cluster_records::Check;
 
 use crate::Args;
 use crate::outcome::{mark_failed, passed_check};
@@ -29,7 +29,8 @@ impl HaproxyCheck {
         let servers = match response {
             Ok(servers) => servers,
             Err(error) => {
-                let phase = if matches!(error, haproxy::Error::Connect(_)) { "connect" } else { "answer" };
+                let phase =
+                    if matches!(error, balancer::haproxy::Error::Connect(_)) { "connect" } else { "answer" };
                 return mark_failed(check, Some(phase), error.as_str(), Some(error.to_string()));
             }
         };

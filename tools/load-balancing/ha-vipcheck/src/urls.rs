@@ -5,8 +5,8 @@ use std::thread;
 use std::time::{Instant, SystemTime};
 
 use cli::Context;
-use load_balancing_records::Check;
-use probe::{Cause, Reply, Target, Trust};
+use cluster_records::Check;
+use connection::probe::{Cause, Reply, Target, Trust};
 
 use crate::Args;
 use crate::outcome::{mark_failed, millis};
@@ -61,7 +61,8 @@ impl UrlChecker {
             urls.iter().enumerate().map(|(n, text)| build_url(check_name(n), text.clone())).collect();
         let vip_url = match (args.vip, urls.first()) {
             (Some(address), Some(first)) => {
-                let url_at_vip = probe::url_with_address(first, address).context("reading --url")?;
+                let url_at_vip =
+                    connection::probe::url_with_address(first, address).context("reading --url")?;
                 Some(build_url("vip".into(), url_at_vip)?)
             }
             _ => None,
@@ -126,13 +127,15 @@ fn days_until(end: SystemTime, now: SystemTime) -> i64 {
 
 /// Whether an interface of this node carries exactly this address.
 pub(crate) fn is_local_address(address: IpAddr) -> cli::Result<bool> {
-    arp_ndp::find_local(address).context("listing this node's addresses").map(|interface| interface.is_some())
+    balancer::arp_ndp::find_local(address)
+        .context("listing this node's addresses")
+        .map(|interface| interface.is_some())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use probe::{Failure, Phase};
+    use connection::probe::{Failure, Phase};
     use std::time::Duration;
 
     fn reply(status: Option<u16>, error: Option<Cause>) -> Reply {

@@ -1,7 +1,7 @@
 //! Combines the checks of a round into one verdict.
 
-use load_balancing_records::Check;
-use probe::Cause;
+use cluster_records::Check;
+use connection::probe::Cause;
 
 use crate::ApiDownPolicy;
 use crate::urls::UrlResult;

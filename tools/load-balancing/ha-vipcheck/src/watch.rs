@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context};
-use load_balancing_records::{Check, VipCheck};
+use cluster_records::{Check, VipCheck};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 

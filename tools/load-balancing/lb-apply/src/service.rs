@@ -8,13 +8,13 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use balancer::haproxy::{ServerStatus, Socket};
 use clap::Args;
 use cli::{Context, Error};
+use connection::probe::{Target, Trust};
 use file_transaction::FileTree;
-use haproxy::{ServerStatus, Socket};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use probe::{Target, Trust};
 
 use crate::deadline::StepDeadline;
 use crate::validate::{self, Daemon, ValidationError};
@@ -122,7 +122,7 @@ impl Service {
         }
         if let Some((pid_file, _)) = self.keepalived_for(paths) {
             let context = format!("looking for the keepalived of {}", pid_file.display());
-            let daemon = keepalived::Daemon::from_pid_file(pid_file).context(&context)?;
+            let daemon = balancer::keepalived::Daemon::from_pid_file(pid_file).context(&context)?;
             daemon.ok_or_else(|| Error::unavailable(context, "it is not running"))?;
         }
         Ok(())
@@ -162,7 +162,7 @@ impl Service {
         }
     }
 
-    fn target(&self, deadline: Instant) -> Result<Option<Target>, probe::Error> {
+    fn target(&self, deadline: Instant) -> Result<Option<Target>, connection::probe::Error> {
         let (Some(url), Some(ca)) = (&self.verify_url, &self.cacert) else { return Ok(None) };
         Target::new(url, &Trust::ca_file(ca)?, None, deadline).map(Some)
     }
@@ -199,7 +199,7 @@ impl Service {
             }
         }
         if let Some(pid_file) = &self.keepalived_pid
-            && !keepalived::Daemon::from_pid_file(pid_file).is_ok_and(|daemon| daemon.is_some())
+            && !balancer::keepalived::Daemon::from_pid_file(pid_file).is_ok_and(|daemon| daemon.is_some())
         {
             errors.push("keepalived is not running".to_owned());
         }
@@ -208,11 +208,11 @@ impl Service {
 }
 
 /// Counts the hosts that answer for `vip` on its link, by ARP or NDP.
-fn count_holders(vip: IpAddr) -> Result<usize, arp_ndp::Error> {
-    let Some(interface) = arp_ndp::interface_for(vip)? else {
-        return Err(arp_ndp::Error::NoInterface(format!("for {vip}")));
+fn count_holders(vip: IpAddr) -> Result<usize, balancer::arp_ndp::Error> {
+    let Some(interface) = balancer::arp_ndp::interface_for(vip)? else {
+        return Err(balancer::arp_ndp::Error::NoInterface(format!("for {vip}")));
     };
-    Ok(arp_ndp::holders(&interface, vip, &arp_ndp::ProbeOptions::default())?.len())
+    Ok(balancer::arp_ndp::holders(&interface, vip, &balancer::arp_ndp::ProbeOptions::default())?.len())
 }
 
 /// Reloads haproxy through its master socket. The request runs on another thread, so that a signal can end
@@ -234,7 +234,10 @@ fn reload_haproxy(socket: &Path, step_deadline: &mut StepDeadline) -> Result<(),
 /// server as up until its first health check, so a server counts only if its check passed or it has none.
 ///
 /// Listeners are left out: their applications may not be deployed yet, and restoring a file does not repair them.
-fn count_servers_up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String, usize>, haproxy::Error> {
+fn count_servers_up(
+    socket: &Path,
+    deadline: Instant,
+) -> Result<BTreeMap<String, usize>, balancer::haproxy::Error> {
     let master = Socket::new(socket);
     let backends = master.execute("@1 show stat -1 2 -1 typed", deadline)?;
     // A line such as `B.3.0.0.pxname.1:KNS:str:web` has the ID. A name could be a frontend's as well.
@@ -244,12 +247,12 @@ fn count_servers_up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String,
             .nth(1)?
             .parse::<u32>()
             .ok()
-            .filter(|_| !name.starts_with(haproxy::LISTENER_BACKEND_PREFIX))
+            .filter(|_| !name.starts_with(balancer::haproxy::LISTENER_BACKEND_PREFIX))
     };
     let mut servers = Vec::new();
     for id in backends.lines().filter_map(id_unless_listener) {
         let response = master.execute(&format!("@1 show stat {id} 4 -1 typed"), deadline)?;
-        servers.extend(haproxy::parse_servers(&response)?);
+        servers.extend(balancer::haproxy::parse_servers(&response)?);
     }
     let mut up_by_backend = BTreeMap::new();
     for server in servers {
@@ -272,7 +275,8 @@ fn reload_keepalived(tree: &FileTree, pid_file: &Path, config: &Path) -> Result<
         ValidationError::Rejected(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
         ValidationError::CannotRun(error) => error.to_string(),
     })?;
-    let running_daemon = keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
+    let running_daemon =
+        balancer::keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
     let daemon = running_daemon.ok_or("it is not running")?;
     kill(Pid::from_raw(daemon.pid()), Signal::SIGHUP).map_err(|error| error.to_string())?;
     thread::sleep(KEEPALIVED_RELOAD_WAIT);

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use load_balancing_records::{FailoverOutcome, PartialOutage, Prediction};
+use cluster_records::{FailoverOutcome, PartialOutage, Prediction};
 
 /// Column at which explanations are wrapped.
 const WRAP_WIDTH: usize = 84;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use cidr::Family;
 use platform::{Failover, Host, Listener, Platform, Role};
 use serde::Serialize;
+use values::cidr::Family;
 
 use crate::setup::{Server, SetupError};
 
@@ -18,7 +18,7 @@ const MIN_CHECK_INTERVAL_S: usize = 2;
 pub(crate) struct ListenerSetup {
     name: String,
     binds: Vec<SocketAddr>,
-    allow: Vec<cidr::Cidr>,
+    allow: Vec<values::cidr::Cidr>,
     proxy_protocol: bool,
     health_check_port: Option<u16>,
     /// Whether it leads to the add-on traefik, with `cluster.failover: fast`.

@@ -295,7 +295,7 @@ mod tests {
             for case in
                 ["haproxy-killed", "haproxy-hung", "keepalived-stopped", "carrier", "failback", "api-killed"]
             {
-                let range_ms = |predictions: &[load_balancing_records::Prediction]| {
+                let range_ms = |predictions: &[cluster_records::Prediction]| {
                     predictions
                         .iter()
                         .find(|prediction| prediction.case == case)

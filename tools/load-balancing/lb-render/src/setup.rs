@@ -5,10 +5,10 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use cidr::Family;
 use failover::{Detection, Timing, VrrpVersion};
 use platform::{CheckMode, Failover, Host, LoadBalancing, Platform};
 use serde::Serialize;
+use values::cidr::Family;
 
 use crate::backlog::Backlog;
 use crate::listeners::{self, ListenerSetup};

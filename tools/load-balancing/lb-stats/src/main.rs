@@ -79,9 +79,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use balancer::haproxy::{AdminState, LbServer, LbWorker, Socket};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error};
-use haproxy::{AdminState, LbServer, LbWorker, Socket};
 
 use crate::expression::{Expression, Snapshot};
 use crate::server_state::ServerName;
@@ -276,5 +276,6 @@ impl Haproxy {
 }
 
 fn read_saved_stats(input: &cli::Input) -> cli::Result<Vec<LbServer>> {
-    haproxy::parse_servers(&input.read_text(MAX_SAVED_STATS_BYTES)?).invalid(format!("reading {input}"))
+    balancer::haproxy::parse_servers(&input.read_text(MAX_SAVED_STATS_BYTES)?)
+        .invalid(format!("reading {input}"))
 }

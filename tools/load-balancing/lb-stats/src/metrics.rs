@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::SystemTime;
 
+use balancer::haproxy::{LbServer, LbWorker, WorkerRole};
 use cli::Context;
 use files::Attributes;
-use haproxy::{LbServer, LbWorker, WorkerRole};
 use monitoring_records::Metric;
 
 /// Name, unit and help text of every metric.
@@ -81,7 +81,7 @@ pub(crate) fn write(file: &Path, metrics: &[Metric]) -> cli::Result<()> {
 }
 
 fn textfile(metrics: &[Metric]) -> String {
-    let mut page = exposition::MetricsPage::new(exposition::Format::Prometheus);
+    let mut page = cli::exposition::MetricsPage::new(cli::exposition::Format::Prometheus);
     for (name, _, help) in METRIC_DEFINITIONS {
         let series = metrics.iter().filter(|metric| metric.name == name);
         let series = series.filter_map(|metric| Some((&metric.labels, metric.value?)));
@@ -101,7 +101,7 @@ mod tests {
             "{stats_output}{}",
             stats_output.replace(".3.1.", ".3.2.").replace("cp1", "cp2").replace("UP", "DOWN")
         );
-        let servers = haproxy::parse_servers(&stats_output).unwrap();
+        let servers = balancer::haproxy::parse_servers(&stats_output).unwrap();
         let metrics = collect(&servers, &[]);
         assert!(metrics.iter().all(|metric| metric.name != "lb_server_rate"));
         assert_eq!(

@@ -3,8 +3,8 @@
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use balancer::haproxy::{AdminState, LbServer, ServerStatus};
 use cli::{Answer, Context, Error};
-use haproxy::{AdminState, LbServer, ServerStatus};
 use process::StopSignal;
 use records::{Action, Change, Rule, Severity};
 

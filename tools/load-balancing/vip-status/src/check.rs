@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use arp_ndp::{Mac, ProbeOptions};
+use balancer::arp_ndp::{Mac, ProbeOptions};
 use cli::{Context, Error, Result};
-use load_balancing_records::{CheckFile, Vip, VipHolder, VipVerdict, VrrpEntry, VrrpScope, VrrpStates};
+use cluster_records::{CheckFile, Vip, VipHolder, VipVerdict, VrrpEntry, VrrpScope, VrrpStates};
 
 use crate::local_keepalived::LocalKeepalived;
 use crate::{CheckArgs, Peer};
@@ -58,9 +58,9 @@ fn select_interface(vip: IpAddr, requested: Option<&str>, keepalived: &LocalKeep
         return Ok(requested.to_owned());
     }
     let context = "reading this machine's addresses";
-    let by_subnet = arp_ndp::interface_for(vip).context(context)?;
+    let by_subnet = balancer::arp_ndp::interface_for(vip).context(context)?;
     let by_keepalived = || keepalived.instance(vip).and_then(|instance| instance.interface.clone());
-    let by_address = arp_ndp::find_local(vip).context(context)?.map(|local| local.interface);
+    let by_address = balancer::arp_ndp::find_local(vip).context(context)?.map(|local| local.interface);
     by_subnet.or_else(by_keepalived).or(by_address).ok_or_else(|| {
         let message = format!("no interface here is in the network of {vip}");
         Error::invalid("reading arguments", message).hint("name one: --iface eth0")
@@ -77,9 +77,10 @@ fn probe_addresses(
     probe_options: &ProbeOptions,
 ) -> Result<BTreeMap<IpAddr, Vec<Mac>>> {
     let context = format!("asking on {interface}");
-    let mut macs_by_address = arp_ndp::probe_all(interface, addresses, probe_options).context(&context)?;
+    let mut macs_by_address =
+        balancer::arp_ndp::probe_all(interface, addresses, probe_options).context(&context)?;
     for (address, macs) in macs_by_address.iter_mut().filter(|(_, macs)| macs.len() > 1) {
-        *macs = arp_ndp::holders(
+        *macs = balancer::arp_ndp::holders(
             interface,
             *address,
             &ProbeOptions { max_holders: macs.len(), ..*probe_options },
@@ -97,7 +98,7 @@ fn dedup_by_machine(
     macs_by_address: &BTreeMap<IpAddr, Vec<Mac>>,
     options: &CheckArgs,
 ) -> Result<Vec<Mac>> {
-    let mut machines = vec![arp_ndp::local_macs().context("reading this machine's addresses")?];
+    let mut machines = vec![balancer::arp_ndp::local_macs().context("reading this machine's addresses")?];
     machines.extend(options.peers.iter().filter_map(|peer| macs_by_address.get(&peer.address).cloned()));
     Ok(first_of_each_group(macs, &machines))
 }
@@ -122,7 +123,7 @@ fn base_record(
     macs_by_address: &BTreeMap<IpAddr, Vec<Mac>>,
     options: &CheckArgs,
 ) -> Result<Vip> {
-    let local_address = arp_ndp::find_local(vip).context("reading this machine's addresses")?;
+    let local_address = balancer::arp_ndp::find_local(vip).context("reading this machine's addresses")?;
     let macs = macs_by_address.get(&vip).into_iter().flatten();
     Ok(Vip {
         vip,

@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use balancer::keepalived::{Daemon, Instance};
 use cli::{Context, Error, Result};
-use keepalived::{Daemon, Instance};
-use load_balancing_records::VrrpState;
+use cluster_records::VrrpState;
 
 /// Returns the timeout for a query. keepalived responds within milliseconds, unless it hangs or the host is overloaded.
 pub(crate) fn query_timeout(run_timeout: Duration) -> Duration {

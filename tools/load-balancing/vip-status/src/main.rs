@@ -176,7 +176,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let selection = release::Selection { vips: &args.vips, interface: args.iface.as_deref() };
         return release::run(&selection, matches!(subcommand, ReleaseCommand::Apply), keepalived, out);
     }
-    let probe_options = arp_ndp::ProbeOptions {
+    let probe_options = balancer::arp_ndp::ProbeOptions {
         rounds: args.check.rounds,
         interval: args.check.wait.into(),
         max_holders: usize::MAX,

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use arp_ndp::LocalAddress;
+use balancer::arp_ndp::LocalAddress;
 use cli::{Answer, Context, Error, Out, Result};
 use records::{Action, Change, Step};
 
@@ -24,7 +24,7 @@ pub(crate) fn run(
     out: &mut Out,
 ) -> Result {
     let started_at = Instant::now();
-    let all_addresses = arp_ndp::local_addresses().context("reading this machine's addresses")?;
+    let all_addresses = balancer::arp_ndp::local_addresses().context("reading this machine's addresses")?;
     let addresses_to_remove = select_addresses(selection, &all_addresses)?;
     if addresses_to_remove.is_empty() {
         return Ok(Answer::Yes);
@@ -39,8 +39,8 @@ pub(crate) fn run(
     for local in &addresses_to_remove {
         if apply {
             let context = format!("removing {} from {}", local.address, local.interface);
-            arp_ndp::remove_address(local).context(&context)?;
-            if arp_ndp::local_addresses().context(&context)?.contains(local) {
+            balancer::arp_ndp::remove_address(local).context(&context)?;
+            if balancer::arp_ndp::local_addresses().context(&context)?.contains(local) {
                 return Err(Error::unavailable(context, "it is still there"));
             }
         }

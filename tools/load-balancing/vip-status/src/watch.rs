@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Out, Result};
-use load_balancing_records::{CheckFile, Vip};
+use cluster_records::{CheckFile, Vip};
 
 use crate::check::{self, Query};
 use crate::local_keepalived::LocalKeepalived;

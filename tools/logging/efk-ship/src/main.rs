@@ -77,7 +77,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Duration, Input, Out};
 use http_options::{TransportArgs, UrlArgs};
-use units::Size;
+use values::units::Size;
 
 #[derive(Debug, Parser)]
 struct Args {

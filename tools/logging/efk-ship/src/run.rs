@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use cli::{BatchId, Context, Error, RejectWriter};
 use elastic::{Bulk, Index, Rejection};
+use files::text::InputReader;
 use http_client::Client;
 use ndjson::{Line, LineReader};
 use process::{InterruptibleReader, Linger, StopSignal};
 use records::{Reject, RowError};
-use text_input::InputReader;
 
 use crate::Args;
 use crate::routing::IndexTemplate;

@@ -102,13 +102,13 @@ fn send_without_spool(
 fn command_without_spool() -> cli::Result<Pipeline> {
     let context = "starting this command for a batch";
     let program = std::env::current_exe().context(context)?;
-    let mut command = vec![quoting::shell_word(&program.to_string_lossy())];
+    let mut command = vec![values::quoting::shell_word(&program.to_string_lossy())];
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         if SPOOL_OPTIONS.contains(&argument.as_str()) {
             arguments.next();
         } else if !argument.split_once('=').is_some_and(|(name, _)| SPOOL_OPTIONS.contains(&name)) {
-            command.push(quoting::shell_word(&argument));
+            command.push(values::quoting::shell_word(&argument));
         }
     }
     command.join(" ").parse().map_err(|reason: String| Error::invalid(context, reason))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fault::SecretRef;
-use units::{Size, Span};
+use values::units::{Size, Span};
 use yaml::{Field, Problem, Problems, Value};
 
 /// A group of data streams that share one index template and one lifecycle policy.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cli::{read_required_secret, read_secret};
 use data_encoding::HEXLOWER;
-use fluent::{Hello, Login, Ping, Pong};
+use log_formats::fluent::{Hello, Login, Ping, Pong};
 use rustls::ServerConfig;
 
 use crate::AuthArgs;

@@ -7,7 +7,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, SystemTime};
 
 use fault::Fault;
-use fluent::{Error, EventTime, Framer, Message, NdjsonRows};
+use log_formats::fluent::{Error, EventTime, Framer, Message, NdjsonRows};
 
 use crate::auth::Authenticator;
 use crate::dedup::Fingerprint;
@@ -217,7 +217,7 @@ impl<'a> Connection<'a> {
         Ok(self.append_events(message, self.shared.max_chunk_bytes)?)
     }
 
-    fn append_events(&mut self, message: Range<usize>, max_bytes: usize) -> fluent::Result<()> {
+    fn append_events(&mut self, message: Range<usize>, max_bytes: usize) -> log_formats::fluent::Result<()> {
         let events = match Message::parse(&self.buffer[message], max_bytes)? {
             Message::Heartbeat => return Ok(()),
             Message::Ping(_) => return Err(Error::Malformed("it sends a login that was not requested")),
@@ -229,7 +229,7 @@ impl<'a> Connection<'a> {
                 Some(format!("a chunk of {} declares {size} events, but has {event_count}", events.tag));
         }
         if let Some(chunk) = events.chunk_id {
-            self.acks.extend(fluent::encode_ack(chunk));
+            self.acks.extend(log_formats::fluent::encode_ack(chunk));
         }
         let fingerprint = events.chunk_id.map(|chunk| Fingerprint::new(chunk, &events));
         self.chunks.push(Chunk { end_offset: self.rows.bytes.len(), event_count, fingerprint });

@@ -3,7 +3,7 @@
 use std::collections::{HashSet, VecDeque};
 
 use data_encoding::HEXLOWER;
-use fluent::Events;
+use log_formats::fluent::Events;
 use serde::{Serialize, Serializer};
 use sha2::{Digest, Sha512};
 
@@ -81,7 +81,11 @@ mod tests {
 
     fn fingerprint(chunk_id: &str, content: &[u8]) -> Fingerprint {
         let message = [b"\x92\xa1t\xc4", &[u8::try_from(content.len()).unwrap()][..], content].concat();
-        let Ok(fluent::Message::Events(events)) = fluent::Message::parse(&message, 100) else { panic!() };
+        let Ok(log_formats::fluent::Message::Events(events)) =
+            log_formats::fluent::Message::parse(&message, 100)
+        else {
+            panic!()
+        };
         Fingerprint::new(chunk_id, &events)
     }
 

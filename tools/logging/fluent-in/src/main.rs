@@ -61,7 +61,7 @@ use std::str::FromStr;
 use clap::Parser;
 use cli::Out;
 use fault::SecretRef;
-use units::Size;
+use values::units::Size;
 
 #[derive(Parser)]
 struct Args {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cli::{Context, Error, HostPort, read_secret};
 use connection::tls::{self, Problem};
 use data_encoding::HEXLOWER;
-use fluent::{Framer, Login, Ping, Response};
+use log_formats::fluent::{Framer, Login, Ping, Response};
 use process::{InterruptibleSocket, StopSignal};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};

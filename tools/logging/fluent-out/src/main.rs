@@ -54,7 +54,7 @@ use clap::{Parser, ValueEnum};
 use cli::{Duration, HostPort, Input, Out};
 use fault::SecretRef;
 use http_options::TlsArgs;
-use units::Size;
+use values::units::Size;
 
 #[derive(Debug, Parser)]
 struct Args {
@@ -126,7 +126,7 @@ enum Mode {
     Message,
 }
 
-impl From<Mode> for fluent::Mode {
+impl From<Mode> for log_formats::fluent::Mode {
     fn from(mode: Mode) -> Self {
         match mode {
             Mode::Packed => Self::Packed,

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use cli::{BatchId, Context, Error, RejectWriter};
 use data_encoding::BASE64;
-use fluent::{Chunk, EventParser, EventTime};
+use log_formats::fluent::{Chunk, EventParser, EventTime};
 use ndjson::{Line, LineReader};
 use process::{Linger, StopSignal};
 use records::{Reject, RowError};

@@ -195,8 +195,8 @@ fn quote_masks(patterns: &[String], engine: Engine) -> cli::Result<Vec<String>> 
 
     let mut quoted = Vec::new();
     for (index, pattern) in patterns.iter().enumerate() {
-        log_masks::Regex::new(pattern).invalid(format!("reading logging.masks[{index}]"))?;
-        quoted.push(quoting::yaml_string(&pattern.replace('$', "$$")));
+        log_formats::masks::Regex::new(pattern).invalid(format!("reading logging.masks[{index}]"))?;
+        quoted.push(values::quoting::yaml_string(&pattern.replace('$', "$$")));
     }
     Ok(quoted)
 }
@@ -230,7 +230,7 @@ fn document_ca_file(platform: &Platform) -> Option<PathBuf> {
 }
 
 fn read_ca(path: &Path) -> cli::Result<String> {
-    let bundle = x509::Bundle::read(path).context("reading the CA")?;
+    let bundle = pki::x509::Bundle::read(path).context("reading the CA")?;
     bundle.omissions().for_each(|omission| cli::warn(format!("{}: {omission}", path.display())));
     Ok(bundle.to_pem())
 }
@@ -255,8 +255,10 @@ fn resolve_secret(platform: &Platform, options: &Options) -> (Option<String>, bo
     if platform.shipper_image().is_some() && options.engine == Engine::Bareplane {
         return (Some(DEFAULT_SECRET.to_owned()), login.user.is_none());
     }
-    let user =
-        login.user.as_ref().map(|user| format!(" --from-literal=username={}", quoting::shell_word(user)));
+    let user = login
+        .user
+        .as_ref()
+        .map(|user| format!(" --from-literal=username={}", values::quoting::shell_word(user)));
     cli::warn_with_hint(
         format!(
             "the pods need the Secret {DEFAULT_SECRET}, with {} as its password",

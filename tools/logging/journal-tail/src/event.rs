@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use data_encoding::{BASE64, BASE64URL_NOPAD};
-use log_masks::Regex;
+use log_formats::masks::Regex;
 use sha2::{Digest, Sha256};
 
 use crate::entry::Entry;
@@ -98,7 +98,7 @@ impl ContentArgs {
     /// Writes UTF-8 as a JSON string, and any other value as `{"base64":"…"}`.
     fn write_value(&self, value: &[u8], rows: &mut Vec<u8>) {
         if let Ok(text) = str::from_utf8(value) {
-            return ndjson::quote(&log_masks::apply(&self.masks, text), rows);
+            return ndjson::quote(&log_formats::masks::apply(&self.masks, text), rows);
         }
         rows.extend_from_slice(b"{\"base64\":\"");
         rows.extend_from_slice(BASE64.encode(value).as_bytes());
@@ -154,7 +154,7 @@ impl<'a> Event<'a> {
         if let Some((_, message)) = self.entry.fields().find(|(name, _)| *name == b"MESSAGE") {
             write_field(
                 "message",
-                &log_masks::apply(&content.masks, &String::from_utf8_lossy(message)),
+                &log_formats::masks::apply(&content.masks, &String::from_utf8_lossy(message)),
                 rows,
             );
         }

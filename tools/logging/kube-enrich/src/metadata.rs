@@ -1,7 +1,7 @@
 //! Derives from a pod what its events get.
 
 use kubernetes::Pod;
-use logging_records::PodFormats;
+use monitoring_records::PodFormats;
 use serde_json::Map;
 
 /// Renders the metadata fields of a pod as a JSON object without its braces.

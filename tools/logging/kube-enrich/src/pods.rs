@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use cli::{Result, StateArgs};
 use kubernetes::{Client, Pod};
-use logging_records::PodFormats;
+use monitoring_records::PodFormats;
 use serde::{Deserialize, Serialize};
 
 use crate::line::PodRef;

@@ -6,9 +6,9 @@ use std::io::{ErrorKind, Read};
 use std::time::Duration;
 
 use cli::{Context, Error};
-use logging_records::LogLines;
+use files::text::InputReader;
+use monitoring_records::LogLines;
 use process::InterruptibleReader;
-use text_input::InputReader;
 
 /// The first bytes of a `log-lines` record.
 const RECORD_PREFIX: &[u8] = b"{\"record\":\"log-lines\",";

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cli::{Context, Input, Result};
 use log_lines::{Annotations, Level, LocalZone, Options, Patterns, Rule, TimeFormat};
-use logging_records::PodFormats;
+use monitoring_records::PodFormats;
 use regex::Regex;
 use serde::Deserialize;
 

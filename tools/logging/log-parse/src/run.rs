@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Answer, BatchId, BatchState, Context, Error, Input, Out};
+use files::text::InputReader;
 use log_lines::{Counts, Format, LogParser};
-use logging_records::{LogLines, LogMatch};
+use monitoring_records::{LogLines, LogMatch};
 use process::{InterruptibleReader, StopSignal};
-use text_input::InputReader;
 
 use crate::Args;
 use crate::blocks::BlockReader;
@@ -129,7 +129,7 @@ fn report_unread_times(counts: &Counts) {
             format!(
                 "{} {events} the time of reading, since their own is not understood; the first: {}",
                 counts.unread_times,
-                units::excerpt(line)
+                values::units::excerpt(line)
             ),
             "describe it with --time-format and --time-zone",
         );

@@ -15,7 +15,7 @@ pub(crate) fn decompress(mut file: File, temp_dir: &Path) -> io::Result<File> {
     };
     file.rewind()?;
     let input = BufReader::new(&file);
-    match (&magic[..bytes_read], text_input::detect_compression(&magic[..bytes_read])) {
+    match (&magic[..bytes_read], files::text::detect_compression(&magic[..bytes_read])) {
         (_, Some("gzip")) => copy(&mut flate2::bufread::MultiGzDecoder::new(input)),
         (_, Some(_)) => copy(&mut zstd::Decoder::with_buffer(input)?),
         ([0xfd, b'7', b'z', b'X', b'Z', 0, ..], _) => copy(&mut lzma_rust2::XzReader::new(input, true)),

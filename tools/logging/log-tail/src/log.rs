@@ -14,7 +14,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use logging_records::LogLines;
+use monitoring_records::LogLines;
 use serde::{Deserialize, Serialize};
 
 use self::adopt::{FileScan, FoundFile};

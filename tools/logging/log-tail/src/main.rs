@@ -120,7 +120,7 @@ struct Args {
     into: batch_options::ShipperArgs,
     /// Keep deleted files open, up to this size of unread data
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
-    max_deleted_bytes: units::Size,
+    max_deleted_bytes: values::units::Size,
     /// Host name in the records [default: that of this machine]
     #[arg(long, value_name = "NAME")]
     host: Option<String>,

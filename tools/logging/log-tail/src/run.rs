@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use batch_options::{Sink, Spool};
 use cli::{Answer, Context};
-use logging_records::LogLines;
+use monitoring_records::LogLines;
 use process::StopSignal;
 use rustix::fs::inotify::ReadFlags;
 

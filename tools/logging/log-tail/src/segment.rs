@@ -364,7 +364,7 @@ pub(crate) fn last_line_start(file: &File, length: u64) -> io::Result<u64> {
     let mut tail = vec![0; usize::try_from(length - start).unwrap_or(MAX_LINE_BYTES)];
     let bytes_read = read_full_at(file, &mut tail, start)?;
     Ok(match encoding::lines_length(detect_encoding(file)?.0, &tail[..bytes_read]) {
-        0 if start == 0 && text_input::detect_compression(&tail[..bytes_read]).is_none() => 0,
+        0 if start == 0 && files::text::detect_compression(&tail[..bytes_read]).is_none() => 0,
         0 => length,
         lines_length => start + lines_length as u64,
     })

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use cli::{Duration, RunContext, read_secret};
 use fault::SecretRef;
 use metric_options::SnmpLogin;
+use snmp::agent::{AgentConfig, Credentials};
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
-use snmp_agent::{AgentConfig, Credentials};
 
 /// SNMP options. They hold only references to secrets, never the secrets themselves.
 #[derive(Clone, Debug, clap::Args)]

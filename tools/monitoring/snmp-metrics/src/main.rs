@@ -103,7 +103,7 @@ use cli::{Error, Out, RunContext, WatchArgs};
 use metric_options::{MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, login_failure};
 use profile::Profile;
 use snmp::Oid;
-use snmp_agent::Agent;
+use snmp::agent::Agent;
 
 #[derive(Parser)]
 struct Args {

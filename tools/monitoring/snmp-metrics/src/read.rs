@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use metric_options::Reading;
 use monitoring_records::{Metric, PART_HEALTH, PART_INFO};
 use snmp::Oid;
-use snmp_agent::{Agent, Result};
+use snmp::agent::{Agent, Result};
 
 use crate::profile::{Column, Group, Profile};
 use crate::row::{self, Cells};

@@ -6,8 +6,8 @@ use std::time::{Instant, SystemTime};
 use cli::{Answer, Context, Out};
 use metric_options::ScrapeTarget;
 use monitoring_records::{Scrape, SnmpValue};
+use snmp::agent::{Agent, Result};
 use snmp::{Oid, VarBind};
-use snmp_agent::{Agent, Result};
 
 /// Walks the machines in turn and prints values as they arrive. Succeeds if every walk completed.
 pub(crate) fn walk_all(

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use monitoring_records::presence::{KnownParts, Presence};
 use monitoring_records::{Health, Metric, Scrape, UNRATED};
-use part_presence::{KnownParts, Presence};
 use records::{Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 

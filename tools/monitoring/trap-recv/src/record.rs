@@ -23,9 +23,9 @@ const EVENT_DECODERS: &[Decoder] = &[platform_event];
 
 /// Decodes an IPMI Platform Event Trap, which a BMC sends even if the operating system is down.
 fn platform_event(enterprise: &Oid, specific: u32, octets: &[u8]) -> Option<HardwareEvent> {
-    let is_platform_event = enterprise.to_string() == ipmi_event::ENTERPRISE_OID;
+    let is_platform_event = enterprise.to_string() == ipmi::event::ENTERPRISE_OID;
     is_platform_event
-        .then(|| ipmi_event::Trap::parse(specific, octets).ok())
+        .then(|| ipmi::event::Trap::parse(specific, octets).ok())
         .flatten()
         .map(|trap| trap.hardware_event())
 }

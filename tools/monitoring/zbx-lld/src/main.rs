@@ -52,8 +52,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out, StateArgs};
+use monitoring_records::presence::KnownParts;
 use monitoring_records::{Metric, Scrape, ZabbixValue};
-use part_presence::KnownParts;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Context, Input, Result};
+use files::text::InputReader;
 use process::{InterruptibleReader, StopSignal};
-use text_input::InputReader;
 use zabbix::split_fields;
 
 /// How much of the input is read to tell sender lines from records.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use host_records::HostEntry;
+use records::HostEntry;
 use zabbix::Template;
 
 use crate::SyncOptions;

@@ -126,9 +126,9 @@ use std::str::FromStr;
 use clap::{Args as Group, Parser};
 use cli::{Answer, Error, Input, Out, read_secret};
 use fault::SecretRef;
-use host_records::HostEntry;
 use http_options::{ConnectionArgs, Url};
 use plan_apply::{DesiredObject, ObjectCommand};
+use records::HostEntry;
 use records::{Rule, Severity};
 use zabbix::Template;
 
@@ -358,7 +358,7 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
     if let Some(template) = &options.cluster_template {
         for record in &records {
             let host = document::cluster_host(&record.cluster, template, psk.as_ref());
-            hosts.insert(host_records::cluster_host_name(&record.cluster), host.to_value());
+            hosts.insert(records::cluster_host_name(&record.cluster), host.to_value());
         }
     }
     Ok(hosts.into_iter().map(|(name, object)| DesiredObject { name, object: Some(object) }).collect())

@@ -115,7 +115,7 @@ impl Store {
             names.remove(&entry.name);
         }
         // It is in no records, and a run without --cluster-template must not prune it.
-        names.retain(|name| clusters.iter().all(|cluster| *name != host_records::cluster_host_name(cluster)));
+        names.retain(|name| clusters.iter().all(|cluster| *name != records::cluster_host_name(cluster)));
         let mut unlisted_names = Vec::new();
         for name in names {
             let is_managed = |host: &Host| {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cli::{Error, Result};
-use platform_records::{CommandEntry, CommandKind};
+use cluster_records::{CommandEntry, CommandKind};
 
 const CATALOG: &str = include_str!(concat!(env!("OUT_DIR"), "/catalog"));
 const TASKS: &str = include_str!("../tasks.txt");
@@ -112,13 +112,13 @@ pub(crate) fn command(name: &str) -> Result<Command> {
             ("destroy" | "reset", _) => "cluster-reset wipes a node or the whole cluster; see `bareplane help cluster-reset`".to_owned(),
             ("version", _) => "use --version".to_owned(),
             (_, Some(meant)) => format!("did you mean {meant}?"),
-            (_, None) => format!("`bareplane help {}` searches by keyword", quoting::shell_word(name)),
+            (_, None) => format!("`bareplane help {}` searches by keyword", values::quoting::shell_word(name)),
         };
         return Err(Error::invalid("reading arguments", format!("no such command: {name}")).hint(hint));
     };
     let path = entry.locate().ok_or_else(|| {
         Error::invalid(format!("running {name}"), "it is not installed")
-            .hint(platform_records::install_hint(entry.install_area()))
+            .hint(cluster_records::install_hint(entry.install_area()))
     })?;
     let mut command = Command::new(&path);
     let mut directories: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();

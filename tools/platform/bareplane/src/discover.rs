@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use cidr::Cidr;
 use cli::{Context, Error, Result};
 use cluster_records::SshError;
 use process::RunOptions;
+use values::cidr::Cidr;
 
 use crate::init::InitArgs;
 

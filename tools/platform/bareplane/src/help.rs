@@ -1,7 +1,7 @@
 //! Lists the commands by task, or those that match keywords.
 
 use cli::{Answer, Out};
-use platform_records::CommandKind;
+use cluster_records::CommandKind;
 
 use crate::catalog::{self, Entry};
 
@@ -67,7 +67,7 @@ fn render(entries: &[Entry]) -> String {
     if entries.iter().any(|entry| entry.locate().is_none()) {
         text += &cli::wrap_text(
             "[needs bareplane-AREA]: ",
-            &platform_records::install_hint("AREA"),
+            &cluster_records::install_hint("AREA"),
             crate::columns(),
         );
         text.push('\n');

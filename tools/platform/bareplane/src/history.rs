@@ -6,10 +6,10 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use cli::{Answer, Context, Out, Result};
+use cluster_records::HistoryEntry;
 use cluster_records::{AppliedChange, AppliedDocument};
-use host_records::HostEntry;
-use platform_records::HistoryEntry;
 use process::RunOptions;
+use records::HostEntry;
 use serde::Deserialize;
 
 use crate::remote::{HostResult, RemoteArgs, shell_line};

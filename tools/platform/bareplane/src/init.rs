@@ -7,10 +7,10 @@ use std::io::Write;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use cidr::Cidr;
 use cli::{Answer, Context, Error, Out, Result};
 use platform::SetupProblem;
-use quoting::yaml_string;
+use values::cidr::Cidr;
+use values::quoting::yaml_string;
 
 use crate::discover::{self, Facts, Link, RootAccess};
 use crate::init_ci;
@@ -170,7 +170,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             create_file(&policy, SCAN_POLICY)?;
             cli::info(format!("wrote {}, for image-pipeline", policy.display()));
         }
-        let path = quoting::shell_word(&path.display().to_string());
+        let path = values::quoting::shell_word(&path.display().to_string());
         let review =
             if args.control_plane.is_empty() && args.pipeline.url.is_none() { "edit" } else { "read" };
         cli::info(format!("wrote {path}; {review} it, then run: {next_command} {path}"));

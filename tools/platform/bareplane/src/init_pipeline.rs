@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use cli::{Context, Error, Result};
 use process::{ProcessExit, RunOptions};
-use quoting::yaml_string;
 use records::Finding;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use values::quoting::yaml_string;
 
 use crate::catalog;
 

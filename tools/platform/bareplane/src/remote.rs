@@ -6,9 +6,9 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use cli::{Context, Error, Input, Result};
-use host_records::HostEntry;
 use platform::Platform;
 use process::RunOptions;
+use records::HostEntry;
 use serde::Deserialize;
 
 use crate::catalog;
@@ -186,10 +186,10 @@ impl RemoteArgs {
             .chosen_commands_dir()
             .map_or_else(|| name.to_owned(), |directory| format!("{directory}/{name}"));
         // Both the local and the remote shell read it.
-        quoting::shell_word(&quoting::shell_word(&path))
+        values::quoting::shell_word(&values::quoting::shell_word(&path))
     }
 }
 
 pub(crate) fn shell_line<S: AsRef<str>>(words: &[S]) -> String {
-    words.iter().map(|word| quoting::shell_word(word.as_ref())).collect::<Vec<_>>().join(" ")
+    words.iter().map(|word| values::quoting::shell_word(word.as_ref())).collect::<Vec<_>>().join(" ")
 }

@@ -188,7 +188,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn open_store(sink: &Sink, access: &Access) -> cli::Result<Store> {
-    Store::open(sink, access)?
+    Store::open(sink, access.stop, |lake| access.open_step(lake))?
         .ok_or_else(|| Error::invalid(sink.name(), "only lakes and PostgreSQL can be compared"))
 }
 

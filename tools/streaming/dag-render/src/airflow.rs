@@ -50,7 +50,7 @@ pub(crate) fn render(
     }
     let variables: String = variables
         .iter()
-        .map(|(name, value)| format!("{name} = {}\n", quoting::python_literal(value, 0)))
+        .map(|(name, value)| format!("{name} = {}\n", values::quoting::python_literal(value, 0)))
         .collect();
     format!(
         "\"\"\"The pipeline {name}, for Airflow 3.\n\nRendered by dag-render: change the document, not this file. \

@@ -39,8 +39,10 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
         (limits["backoffLimit"], limits["activeDeadlineSeconds"]) = (1.into(), 1800.into());
         objects.push(job);
     }
-    let documents: String =
-        objects.iter().map(|object| format!("---\n{}", yaml::write(object, quoting::yaml_scalar))).collect();
+    let documents: String = objects
+        .iter()
+        .map(|object| format!("---\n{}", yaml::write(object, values::quoting::yaml_scalar)))
+        .collect();
     format!("# Rendered by dag-render: change the document, not this file.\n{documents}")
 }
 

@@ -81,7 +81,8 @@ pub(crate) fn argv<const N: usize>(text: &str, verbatim: [&str; N]) -> Argv {
 }
 
 fn shell_pipe(commands: &[Argv]) -> String {
-    let line = |args: &Argv| args.iter().map(|arg| quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
+    let line =
+        |args: &Argv| args.iter().map(|arg| values::quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
     commands.iter().map(line).collect::<Vec<_>>().join(" | ")
 }
 

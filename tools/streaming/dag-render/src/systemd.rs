@@ -1,7 +1,7 @@
 //! Renders a service for each task, timers for the periodic ones, and a target that starts them.
 
 use cli::Error;
-use unit_file::exec_start;
+use values::unit_file::exec_start;
 
 use crate::service;
 use crate::steps::{Cadence, Step};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use capture_stream::{Digester, Entry, MAX_MESSAGE_BYTES, State, StateReader, Stream, Writer};
-use capture_stream_options::Console;
 use cli::Context;
 use kafka::{Consumer, Isolation, OutgoingMessage, TopicPartition};
+use kafka_options::progress::Console;
 use records::Reject;
 
 /// The sums of a topic's offsets, over its partitions.

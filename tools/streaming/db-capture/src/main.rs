@@ -211,7 +211,7 @@ struct RunArgs {
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    registry: schema_registry_options::RegistryArgs,
+    registry: kafka_options::schemas::RegistryArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }

@@ -97,7 +97,7 @@ impl World {
             partitioner: ::kafka::Partitioner::Murmur2,
             partition_count: self.cluster.borrow().partition_count(),
             max_message_bytes: 1 << 20,
-            encoders: schema_registry_options::Encoders::default(),
+            encoders: schema_registry::Encoders::default(),
         }))
     }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use capture_stream::{Decision, Selection};
 use cli::Context;
+use database::UrlText;
 use database::capture::{ChangeLog, LogOptions, TableSnapshot, Tables, open_log};
 use database::cursor::{self, CursorOptions, CursorReader};
 use database::{Description, ReadKind, ReadOptions, Url, WaitPolicy, Warning};
-use database_options::UrlText;
 use pipeline::{Capture, CaptureMode, Mode, Pipeline};
 use process::StopSignal;
 use streaming_records::{Bookmark, Checkpoint, KeyRange, Relation, SourceColumns};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use capture_stream::Stream;
 use cli::{Context, Error};
 use database::capture::is_log_lost;
+use kafka_options::schemas::{EncodingArgs, RegistryArgs};
 use pipeline::Capture;
 use process::StopSignal;
-use schema_registry_options::{EncodingArgs, RegistryArgs};
 
 use crate::broker::{Broker, Kafka};
 use crate::job::Job;

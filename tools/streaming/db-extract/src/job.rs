@@ -1,8 +1,8 @@
 //! The settings of an extraction, from the arguments or from a source of the pipeline document.
 
 use cli::Error;
+use database::UrlText;
 use database::{Description, ReadKind, ReadOptions, Url};
-use database_options::UrlText;
 use pipeline::{SecretRef, Span};
 use streaming_records::{Checkpoint, LogPosition};
 

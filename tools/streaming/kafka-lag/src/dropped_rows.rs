@@ -174,7 +174,7 @@ impl DropCheck<'_> {
     fn finding(&self, reader: &Reader, drops: &Drops, status: Status) -> Finding {
         let Drops { cause, topic, count, is_partial_count } = drops;
         let name = reader.step.name;
-        let path = quoting::shell_word(self.path);
+        let path = values::quoting::shell_word(self.path);
         // A row may have been rejected because the registry cannot decode it.
         let has_registry = self.pipeline.kafka.as_ref().is_some_and(|kafka| kafka.registry.is_some());
         let reject = if has_registry { format!(" --reject {topic}.undecoded") } else { String::new() };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use exposition::{Format, MetricsPage};
+use cli::exposition::{Format, MetricsPage};
 use records::Finding;
 use streaming_records::Lag;
 
@@ -16,7 +16,9 @@ impl Exporter {
     pub(crate) fn listen(address: SocketAddr) -> cli::Result<Self> {
         let page = Arc::new(Mutex::new(render(None, false)));
         let served = Arc::clone(&page);
-        metrics_server::spawn(address, Format::Prometheus, move |_| Some(served.lock().ok()?.clone()))?;
+        http_options::metrics_server::spawn(address, Format::Prometheus, move |_| {
+            Some(served.lock().ok()?.clone())
+        })?;
         Ok(Self(page))
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cli::Context;
 use pipeline::Pipeline;
 use process::StopSignal;
-use schema_registry_options::{DecodeError, Decoded, Decoder, Encoders};
+use schema_registry::{Decoded, Decoder, Encoders, Error as DecodeError};
 use topic_messages::InvalidMessage;
 
 use crate::Args;

@@ -244,9 +244,9 @@ struct Args {
     #[command(flatten)]
     row_input: row_options::RowInputArgs,
     #[command(flatten)]
-    registry: schema_registry_options::RegistryArgs,
+    registry: kafka_options::schemas::RegistryArgs,
     #[command(flatten)]
-    encoding: schema_registry_options::EncodingArgs,
+    encoding: kafka_options::schemas::EncodingArgs,
 }
 
 fn main() -> ExitCode {

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Out};
-use iceberg_spec::Type;
 use lake::iceberg::{Catalog, ScanFile, Table, column_type};
+use lake::iceberg_spec::Type;
 use lake::{ColumnType, Lake, Topic};
 use process::StopSignal;
 use serde_json::{Value, json};
@@ -144,7 +144,7 @@ fn topic_record(lake: &Lake, topic: Topic) -> lake::Result<LakeTable> {
 }
 
 fn iceberg_record(table: &Table, files: &[ScanFile]) -> LakeTable {
-    let column = |field: &iceberg_spec::Field| LakeColumn {
+    let column = |field: &lake::iceberg_spec::Field| LakeColumn {
         name: field.name.clone(),
         data_type: match (&field.field_type, column_type(field)) {
             (Type::Time | Type::Uuid | Type::Fixed(_) | Type::Binary, _) | (_, None) => {
@@ -244,8 +244,9 @@ impl DataSet {
     /// Leaves out the nested columns, which `QuickSight` cannot read.
     fn from_table(table: &Table) -> Self {
         let fields = table.metadata().schema().fields.iter().filter(|field| !field.field_type.is_nested());
-        let column =
-            |field: &iceberg_spec::Field| Some((field.name.clone(), quicksight_type(column_type(field)?)));
+        let column = |field: &lake::iceberg_spec::Field| {
+            Some((field.name.clone(), quicksight_type(column_type(field)?)))
+        };
         Self {
             topic: table.topic().unwrap_or(table.name()).to_owned(),
             table: table.name().to_owned(),

@@ -21,8 +21,8 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal as LiteralExpr};
 use datafusion::physical_expr_adapter::{PhysicalExprAdapter, PhysicalExprAdapterFactory};
 use datafusion::physical_plan::ExecutionPlan;
-use iceberg_spec::{Literal, NameMapping, TableMetadata, Type};
 use lake::iceberg::{ScanFile, Table};
+use lake::iceberg_spec::{Literal, NameMapping, TableMetadata, Type};
 
 use crate::iceberg_types::{Conversion, find_field, table_field};
 use crate::partition_column::PartitionColumn;
@@ -52,7 +52,7 @@ impl IcebergTable {
     /// field is a column only if it `is_named` by the query.
     pub(crate) fn new(
         table: &Table,
-        fields: &[iceberg_spec::Field],
+        fields: &[lake::iceberg_spec::Field],
         is_named: impl Fn(&str) -> bool,
         files: &[ScanFile],
         store: &mut LakeObjectStore,

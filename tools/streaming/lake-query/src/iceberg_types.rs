@@ -14,14 +14,14 @@ use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use datafusion::physical_expr::PhysicalExpr;
-use iceberg_spec::{Literal, NameMapping, Type};
 use lake::iceberg::column_type;
+use lake::iceberg_spec::{Literal, NameMapping, Type};
 
 use crate::table_provider::arrow_field;
 
 /// Returns a field as queries see it; `None` if its type is not supported. A UUID is text, so that it can be
 /// compared with a string.
-pub(crate) fn table_field(field: &iceberg_spec::Field) -> Option<Field> {
+pub(crate) fn table_field(field: &lake::iceberg_spec::Field) -> Option<Field> {
     let column = arrow_field(&field.name, column_type(field)?);
     let children: Vec<_> = field.field_type.children().iter().map(table_field).collect::<Option<_>>()?;
     let data_type = match (&field.field_type, &children[..]) {
@@ -68,7 +68,7 @@ impl Conversion {
                 Arc::new(array.as_fixed_size_binary().iter().map(text).collect::<StringViewArray>())
             }
             (Type::Struct(members), DataType::Struct(fields), DataType::Struct(stored)) => {
-                let member = |(member, field): (&iceberg_spec::Field, &FieldRef)| match find_field(
+                let member = |(member, field): (&lake::iceberg_spec::Field, &FieldRef)| match find_field(
                     stored,
                     member.id,
                     &self.mapping,

@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use cli::{Answer, Error, Out};
-use plot::{ChartType, ColumnKind, Value};
+use page::plot::{ChartType, ColumnKind, Value};
 use values::time;
 
 use crate::print::{CsvReader, Printer};
@@ -49,7 +49,7 @@ pub(crate) struct ResultWriter<'a> {
 
 enum Target {
     Lines(Printer),
-    Chart(Vec<Column>, plot::ChartData),
+    Chart(Vec<Column>, page::plot::ChartData),
 }
 
 impl<'a> ResultWriter<'a> {
@@ -74,8 +74,9 @@ impl<'a> ResultWriter<'a> {
     pub(crate) fn set_columns(&mut self, columns: Vec<Column>) -> cli::Result<()> {
         self.target = Some(match (self.plot, self.format) {
             (Some(_), _) => {
-                let kinds = columns.iter().map(|column| plot::Column::new(&*column.name, plot_kind(column)));
-                let chart_data = plot::ChartData::new(&*self.title, kinds.collect());
+                let kinds =
+                    columns.iter().map(|column| page::plot::Column::new(&*column.name, plot_kind(column)));
+                let chart_data = page::plot::ChartData::new(&*self.title, kinds.collect());
                 Target::Chart(columns, chart_data)
             }
             (None, Format::Csv) => Target::Lines(Printer::csv(&columns, CsvReader::Program, self.out)?),

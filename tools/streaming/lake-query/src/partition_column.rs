@@ -9,8 +9,8 @@ use datafusion::common::{ColumnStatistics, Result, ScalarValue};
 use datafusion::functions::datetime::to_char;
 use datafusion::physical_expr::expressions::{CastExpr, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use iceberg_spec::{PartitionField, Transform};
 use lake::ColumnType;
+use lake::iceberg_spec::{PartitionField, Transform};
 use values::time;
 
 use crate::table_provider::arrow_field;

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Input};
+use database::UrlText;
 use database::WaitPolicy;
 use database::load::Session;
-use database_options::UrlText;
 use lake_options::{Access, Location};
 use page::Page;
-use page_records::{ChartKind, PagePart};
 use pipeline::{Chart, ChartStyle, Lake, Pipeline, StepKind, Warehouse};
 use process::StopSignal;
 use records::Status;
 use serde_json::{Value, json};
+use streaming_records::{ChartKind, PagePart};
 
 use crate::lake_args::Tables;
 use crate::sources::Sources;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use capture_stream::{Change, Copies, CopyState, FollowOptions, Rejected, Stream};
-use capture_stream_options::Console;
 use cli::{Answer, Context, Error, Out};
+use kafka_options::progress::Console;
 use lake::CommittedOffsets;
 use lake::conversion::CONVERTED;
 use lake::iceberg::{Catalog, Table};

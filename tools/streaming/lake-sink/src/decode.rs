@@ -8,7 +8,7 @@ use lake::{InvalidRow, RowIdentity};
 use message::json_null;
 use ndjson::FieldNameChecker;
 use process::StopSignal;
-use schema_registry_options::{DecodeError, Decoded, Decoder, NEEDS_REGISTRY, is_framed};
+use schema_registry::{Decoded, Decoder, Error as DecodeError, NEEDS_REGISTRY, is_framed};
 use streaming_records::SourceColumns;
 
 use crate::Args;
@@ -87,7 +87,7 @@ impl MessageDecoder {
         }
         if is_value_framed && self.schema_ids.get(topic) != Some(&decoder.schema_id()) {
             self.schema_ids.insert(topic.to_owned(), decoder.schema_id());
-            run.declare_columns(topic, &schema_registry_options::columns(decoder).unwrap_or_default());
+            run.declare_columns(topic, &schema_registry::columns(decoder).unwrap_or_default());
         }
         Ok((Decoded { key: self.key.as_deref(), value: self.value.as_deref() }, None))
     }

@@ -33,7 +33,7 @@ pub(crate) struct RunState<'a> {
     reject_writer: Option<RejectWriter>,
     /// Set while a step of a pipeline reads topics.
     #[cfg(not(minimal_build))]
-    pub(crate) reject_topics: Option<(sink_rejects::RejectProducer, kafka::Connection)>,
+    pub(crate) reject_topics: Option<(kafka_options::rejects::RejectProducer, kafka::Connection)>,
     /// The arrival time of the oldest uncommitted row.
     pub(crate) oldest_row_at: Option<Instant>,
     /// The name of the current `--into` batch, whose rows are committed together.

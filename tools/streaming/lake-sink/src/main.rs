@@ -333,7 +333,7 @@ struct Args {
     #[command(flatten)]
     catalog: lake_options::CatalogArgs,
     #[command(flatten)]
-    registry: schema_registry_options::RegistryArgs,
+    registry: kafka_options::schemas::RegistryArgs,
     #[command(flatten)]
     row_input: row_options::RowInputArgs,
 }

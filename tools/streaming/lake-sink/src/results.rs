@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use capture_stream::ResultFollower;
-use capture_stream_options::Console;
 use cli::{Answer, Error, Out};
+use kafka_options::progress::Console;
 use lake_options::Access;
 use pipeline::{Pipeline, Sink};
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use cli::Error;
 use lake::{InputIdentity, RowIdentity};
-use schema_registry_options::Decoded;
+use schema_registry::Decoded;
 
 /// The number of rows from which a schema is inferred if none is given.
 const SAMPLE_ROWS: usize = 10_000;

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use fault::{Fault, FaultKind};
 use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, TopicPartition};
+use kafka_options::rejects::RejectProducer;
 use ndjson::FieldNameChecker;
 use process::StopSignal;
-use sink_rejects::RejectProducer;
 use streaming_records::Marks;
 
 use self::assignment::Assignment;

@@ -662,7 +662,7 @@ mod tests {
     #[test]
     fn large_rows_make_smaller_batches() {
         let mut store = BatchSizeRecorder::default();
-        let rejects = Rejects::new(String::new(), sink_rejects::SinkRejects::discarding(false));
+        let rejects = Rejects::new(String::new(), kafka_options::rejects::SinkRejects::discarding(false));
         let mut loader = Loader::new(
             ItemParser::new("id", None, Some("v")).unwrap(),
             false,

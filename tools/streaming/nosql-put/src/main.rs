@@ -201,10 +201,10 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 use cli::{BatchId, Context, Input, Out};
+use kafka_options::rejects::{RejectTopics, SinkRejects};
 use ndjson::LineReader;
 use pipeline::{SecretRef, Span};
 use process::StopSignal;
-use sink_rejects::{RejectTopics, SinkRejects};
 use streaming_records::SourceColumns;
 
 use crate::config::SinkConfig;

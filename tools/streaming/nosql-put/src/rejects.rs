@@ -1,8 +1,8 @@
 //! Keeps bad rows, or ends the run at the first.
 
 use cli::Error;
+use kafka_options::rejects::SinkRejects;
 use records::RowError;
-use sink_rejects::SinkRejects;
 
 use crate::item::Item;
 

@@ -59,7 +59,7 @@ impl SampleResults {
         let value_fields = row_fields.split_off((2 + step.key_names.len()).min(row_fields.len()));
         let identity_fields: Vec<_> = row_fields
             .iter()
-            .map(|(name, value)| format!("{}:{value}", quoting::yaml_string(name)))
+            .map(|(name, value)| format!("{}:{value}", values::quoting::yaml_string(name)))
             .collect();
         self.rows.insert(format!("{{{}}}", identity_fields.join(",")), value_fields);
         Ok(())

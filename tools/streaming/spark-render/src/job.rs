@@ -120,7 +120,7 @@ impl Job {
              Rendered by spark-render: change the document, not this file. What the document says stands in\n\
              STEP alone; below it all jobs are the same.\n\"\"\"\n\n\
              STEP = {}\n\n{COMMON_CODE}\n\n{code}",
-            quoting::python_literal(&self.config, 0)
+            values::quoting::python_literal(&self.config, 0)
         )
     }
 }

@@ -5,10 +5,10 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::sync::Arc;
 
 use cli::{Context, Error};
+use files::text::InputReader;
 use ndjson::LineReader;
 use process::{InterruptibleReader, StopSignal};
 use row_options::Rows;
-use text_input::InputReader;
 
 use crate::Args;
 use crate::checkpoint::{self, Header};

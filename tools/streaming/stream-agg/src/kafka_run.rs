@@ -19,7 +19,7 @@ use kafka::{
     Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicIdentity, TopicPartition,
 };
 use process::StopSignal;
-use schema_registry_options::{Decoder, Encoders};
+use schema_registry::{Decoder, Encoders};
 use streaming_records::LastCommit;
 
 use self::reader::MessageReader;

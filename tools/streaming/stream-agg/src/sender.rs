@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use cli::{Context, Error};
 use event_windows::Row;
 use kafka::{Connection, Message, OutgoingMessage, Partitioner, Producer};
-use schema_registry_options::Encoders;
+use schema_registry::Encoders;
 use streaming_records::{DroppedRows, Marks, WindowProgress};
 
 use crate::job::Job;

@@ -2,7 +2,7 @@
 
 use cli::{Context, Error, Input};
 use database::Url;
-use database_options::UrlText;
+use database::UrlText;
 use lake_options::Location;
 use pipeline::{Pipeline, SecretRef, Sink};
 

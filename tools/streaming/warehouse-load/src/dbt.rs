@@ -53,7 +53,7 @@ pub(crate) fn print_sources(args: &DbtArgs, out: &mut Out) -> cli::Result {
     let login = args.login(&pipeline, &args.catch_signals()?)?;
     let document = sources::describe(&pipeline, &login.session()?)?;
 
-    let text = yaml::write(&document, quoting::yaml_scalar);
+    let text = yaml::write(&document, values::quoting::yaml_scalar);
     out.write(
         format!("# Written by warehouse-load dbt-sources: change the pipeline, not this file.\n{text}")
             .as_bytes(),

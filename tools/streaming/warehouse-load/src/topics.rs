@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use capture_stream::copy_name;
 use cli::{Answer, Error, Out};
+use kafka_options::rejects::{RejectTopics, SinkRejects};
 use pipeline::{Pipeline, Sink, Storage};
 use process::StopSignal;
-use sink_rejects::{RejectTopics, SinkRejects};
 use streaming_records::Load;
 
 use crate::LoadArgs;

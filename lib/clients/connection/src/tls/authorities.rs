@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use pki::x509::{Bundle, Certificate};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, RootCertStore};
-use x509::{Bundle, Certificate};
 
 use super::signature;
 
@@ -26,7 +26,7 @@ impl Authorities {
     }
 
     /// Parses the content of a CA file.
-    pub(super) fn parse(content: &[u8]) -> x509::Result<Self> {
+    pub(super) fn parse(content: &[u8]) -> pki::x509::Result<Self> {
         Ok(Self::new(Bundle::parse(content)?.certificates))
     }
 

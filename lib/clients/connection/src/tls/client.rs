@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
+use pki::x509::Certificate;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
-use x509::Certificate;
 
 use super::authorities::{Authorities, check_validity};
 use super::explanation::Explanation;

@@ -6,9 +6,9 @@ use std::io;
 use std::sync::Arc;
 
 use fault::{Fault, FaultKind};
+use pki::x509::Certificate;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, InvalidMessage, OtherError, PeerIncompatible};
-use x509::Certificate;
 
 use super::Fingerprint;
 use super::authorities::check_validity;

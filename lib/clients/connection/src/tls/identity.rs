@@ -4,9 +4,9 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+use pki::x509::{Bundle, Certificate, Chain, PrivateKey};
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use x509::{Bundle, Certificate, Chain, PrivateKey};
 
 use crate::Result;
 
@@ -32,7 +32,7 @@ impl Identity {
     /// Fails if a file cannot be read, lacks the certificate or an unencrypted key, or the two do not match.
     pub fn from_files(certificate: &Path, key: &Path) -> Result<Self> {
         let certificates = Bundle::read(certificate)?.certificates;
-        let key = x509::read_file(key, PrivateKey::parse)?;
+        let key = pki::x509::read_file(key, PrivateKey::parse)?;
         let chain = Chain::for_key(certificates, &key).map_err(|error| error.in_file(certificate))?;
         Ok(Self::from_pem(chain.with_unrelated().to_pem().as_bytes(), key.to_pem().as_bytes()))
     }
@@ -68,7 +68,7 @@ impl From<Arc<CertifiedKey>> for Identity {
 /// version 1.
 fn load(certificates: &[u8], key: &[u8]) -> Result<CertifiedKey> {
     let (certificates, key) = (Bundle::parse(certificates)?.certificates, PrivateKey::parse(key)?);
-    let signing_key = any_supported_type(key.der()).map_err(|_| x509::Error::UnsupportedKey)?;
+    let signing_key = any_supported_type(key.der()).map_err(|_| pki::x509::Error::UnsupportedKey)?;
     let chain = Chain::for_key(certificates, &key)?.with_unrelated();
     let chain = chain.certificates().iter().map(|certificate| certificate.der.clone().into());
     Ok(CertifiedKey::new(chain.collect(), signing_key))

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use pki::x509::Certificate;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme};
-use x509::Certificate;
 
 use super::authorities::{Authorities, check_validity};
 use super::explanation::Explanation;

@@ -2,11 +2,11 @@
 
 use std::sync::LazyLock;
 
+use pki::x509::{Certificate, PublicKey};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved};
-use x509::{Certificate, PublicKey};
 
 use super::explanation::Explanation;
 

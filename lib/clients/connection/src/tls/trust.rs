@@ -47,7 +47,7 @@ impl Trust {
 /// # Errors
 /// Fails if the file cannot be read or has no certificate.
 pub fn read_ca_file(path: &Path) -> Result<Vec<u8>> {
-    Ok(x509::Bundle::read(path)?.to_pem().into_bytes())
+    Ok(pki::x509::Bundle::read(path)?.to_pem().into_bytes())
 }
 
 /// The SHA-256 digest of a certificate. `Display` prints it like `openssl x509 -fingerprint -sha256`.

@@ -100,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Conne
 
 impl<S> Stream<S> {
     pub(super) fn end_point_hash(&self) -> Option<Vec<u8>> {
-        x509::end_point_hash(self.0.get_ref().1.peer_certificates()?.first()?)
+        pki::x509::end_point_hash(self.0.get_ref().1.peer_certificates()?.first()?)
     }
 }
 

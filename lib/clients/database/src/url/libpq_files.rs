@@ -14,7 +14,7 @@ pub(super) const DEFAULT_SOCKET_DIRECTORY: &str = "/var/run/postgresql";
 
 fn read_text(path: &Path) -> Result<String, String> {
     let bytes = files::read(path, MAX_FILE_BYTES).map_err(|error| error.to_string())?;
-    text_input::decode_text(&bytes).map_err(|error| format!("{}: {error}", path.display()))
+    files::text::decode_text(&bytes).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Gives each host its password from a password file. Fails if the file cannot be used.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
-use units::{Span, excerpt};
+use values::units::{Span, excerpt};
 
 use crate::expressions::SecretRef;
 use crate::field_path::FieldPath;

@@ -1,7 +1,7 @@
 //! The steps that store rows.
 
 use serde::Serialize;
-use units::{Size, Span};
+use values::units::{Size, Span};
 
 use super::{Pipeline, is_default};
 use crate::defaults;

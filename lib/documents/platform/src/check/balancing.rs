@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use cidr::Family;
+use values::cidr::Family;
 
 use super::Validator;
 use crate::model::{Host, Role};

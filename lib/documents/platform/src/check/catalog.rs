@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use cidr::Cidr;
 use serde_json::Value;
+use values::cidr::Cidr;
 
 use super::Validator;
 use crate::Addon;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use cidr::Family;
+use values::cidr::Family;
 
 use super::Validator;
 use super::dangers::OFFSITE;

@@ -1,6 +1,6 @@
 //! Validates the node, BMC, pod and service networks against each other.
 
-use cidr::{Cidr, Family};
+use values::cidr::{Cidr, Family};
 
 use super::Validator;
 use crate::model::{Network, Platform};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
-use cidr::Cidr;
+use values::cidr::Cidr;
 use yaml::{Field, Value};
 
 use super::services::checked_text;

@@ -380,7 +380,7 @@ pub(super) fn duration(field: &Field) -> Option<String> {
 }
 
 fn size(field: &Field) -> Option<String> {
-    let is_size = |text: &str| text.parse::<units::Size>().is_ok_and(|size| size.bytes >= 1 << 20);
+    let is_size = |text: &str| text.parse::<values::units::Size>().is_ok_and(|size| size.bytes >= 1 << 20);
     checked_text(field, is_size, "a size of at least 1MiB, such as 8GiB").map(|text| text.replace(' ', ""))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use host_records::HostEntry;
+use records::HostEntry;
 use values::wildcard;
 
 use super::{BUILTIN_KEYS, Selector, key_values};

@@ -4,7 +4,7 @@
 mod graph;
 mod tag_value;
 
-use image_records::{PackageList, PackageType, UnreadableFile};
+use delivery_records::{PackageList, PackageType, UnreadableFile};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -46,7 +46,7 @@ pub struct CsvOptions {
     /// The character around fields, or [`CsvOptions::NO_QUOTE`].
     pub quote: Option<u8>,
     /// The encoding of text without a byte order mark.
-    pub encoding: Option<&'static text_input::Encoding>,
+    pub encoding: Option<&'static files::text::Encoding>,
     /// The line of the header, from 1.
     pub header_line: Option<usize>,
     /// The names of the columns. Without `header_line`, the file then has no header.

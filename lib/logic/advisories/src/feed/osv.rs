@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use records::Severity;
 use serde::{Deserialize, Deserializer};
 use version::Scheme;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use version::Scheme;
 use xml::Node;
 

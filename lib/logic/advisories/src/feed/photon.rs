@@ -1,6 +1,6 @@
 //! Parser for Photon OS's CVE metadata: one JSON array per release, with an element per CVE and package.
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use records::Severity;
 use serde::Deserialize;
 use serde_json::Value;

@@ -5,7 +5,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use records::Severity;
 use toml_edit::{Document, Item as Toml};
 use version::{ParseError, Scheme};

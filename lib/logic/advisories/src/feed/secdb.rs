@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use records::Severity;
 use serde::Deserialize;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Parser for the `updateinfo.xml` of Amazon Linux's repositories, which has its security advisories (ALAS).
 
-use image_records::PackageType;
+use delivery_records::PackageType;
 use xml::Node;
 
 use super::{FeedEntry, FeedError, element_date, element_text, truncate_summary};

@@ -1,7 +1,7 @@
 //! Finds the values that take precedence over a configuration file: arguments of PAM modules, and apt
 //! options for a single program.
 
-use base_image_records::SettingSyntax;
+use cluster_records::SettingSyntax;
 
 use super::pwquality::PWQUALITY_CONF;
 use super::{ConfigKey, ConfigValue, apt};

@@ -40,7 +40,7 @@ fn maven_jar(group: &str, artifact: &str, version: &str) -> Vec<u8> {
 }
 
 fn summarize(scan: &FileScan) -> Vec<(String, &str, bool)> {
-    let package = |package: &image_records::Package| format!("{}@{}", package.name, package.version);
+    let package = |package: &delivery_records::Package| format!("{}@{}", package.name, package.version);
     scan.packages.iter().map(|p| (package(p), p.location.as_str(), p.confidence == Confidence::Low)).collect()
 }
 

@@ -9,7 +9,7 @@ mod ndb;
 pub(crate) mod setuid;
 mod sqlite;
 
-use image_records::{Package, PackageType, UnreadableFile};
+use delivery_records::{Package, PackageType, UnreadableFile};
 use sbom::Purl;
 
 use crate::file_scan::FileScan;

@@ -154,7 +154,7 @@ fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'
 
 /// Returns the cluster DNS address: the tenth address of the first service network.
 fn cluster_dns(service_subnets: &str) -> Option<IpAddr> {
-    let first_subnet: cidr::Cidr = service_subnets.split(',').next()?.parse().ok()?;
+    let first_subnet: values::cidr::Cidr = service_subnets.split(',').next()?.parse().ok()?;
     Some(match first_subnet.address() {
         IpAddr::V4(address) => Ipv4Addr::from(u32::from(address).checked_add(10)?).into(),
         IpAddr::V6(address) => Ipv6Addr::from(u128::from(address).checked_add(10)?).into(),

@@ -174,7 +174,7 @@ fn read_certificates(node: &NodeRoot, directory: &str) -> Result<Option<Settings
     let mut settings = Settings::new();
     for file in [API_CERTIFICATE, "etcd/server.crt", "etcd/peer.crt"] {
         let Some(pem) = node.read_text(&format!("{directory}/{file}"))? else { continue };
-        for certificate in x509::parse_certificates(pem.as_bytes())?.into_iter().take(1) {
+        for certificate in pki::x509::parse_certificates(pem.as_bytes())?.into_iter().take(1) {
             let names = certificate
                 .dns_names
                 .into_iter()

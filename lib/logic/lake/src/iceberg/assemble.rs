@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use iceberg_spec::{Field, NameMapping, Type};
+use crate::iceberg_spec::{Field, NameMapping, Type};
 use parquet::basic::Repetition;
 use parquet::schema::types::{Type as Node, TypePtr};
 

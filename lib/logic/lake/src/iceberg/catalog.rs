@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::Arc;
 
-use iceberg_spec::{TableMetadata, Update};
+use crate::iceberg_spec::{TableMetadata, Update};
 use serde_json::Value;
 
 pub use rest::{RestLogin, RestOptions};

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::rc::Rc;
 
+use crate::iceberg_spec::Literal;
 use foldhash::HashMap;
-use iceberg_spec::Literal;
 
 use crate::cell::Cell;
 

@@ -7,7 +7,7 @@ mod diff;
 mod files;
 mod rows;
 
-use iceberg_spec::{Field, Schema, Snapshot, Type};
+use crate::iceberg_spec::{Field, Schema, Snapshot, Type};
 
 use self::diff::{Diff, FileRows};
 pub use self::files::SideFiles;

@@ -3,8 +3,8 @@
 use std::io::Cursor;
 use std::sync::Arc;
 
+use crate::iceberg_spec::{Literal, Type};
 use bytes::Bytes;
-use iceberg_spec::{Literal, Type};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader};
 use parquet::data_type::DataType;

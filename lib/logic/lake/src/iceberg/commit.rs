@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use fault::{FailureReason, Fault, FaultKind};
-use iceberg_spec::{
+use crate::iceberg_spec::{
     Content, DataFile, ManifestEntry, ManifestFile, Snapshot, Status, TableMetadata, Type, Update,
 };
+use fault::{FailureReason, Fault, FaultKind};
 use process::Retry;
 
 use super::key_index::VERSION_ID;
@@ -137,7 +137,7 @@ impl Table {
         for ((spec_id, _), entries) in groups {
             let (spec, types) = partition_types(&metadata, spec_id)?;
             for entries in entries.chunks(2 * usize::try_from(FULL_MANIFEST_FILES).unwrap_or(1)) {
-                let content = iceberg_spec::write_manifest(entries, metadata.schema(), spec, &types)?;
+                let content = crate::iceberg_spec::write_manifest(entries, metadata.schema(), spec, &types)?;
                 let uri = format!("{directory}manifest-{}.avro", self.attempt_file_name());
                 self.io().create(&uri, &content)?;
                 manifests.push(ManifestFile::new(uri, content.len(), entries, &types, &snapshot));
@@ -145,7 +145,8 @@ impl Table {
         }
         let state =
             serde_json::to_string(&transaction.state.values).map_err(|error| corrupt(self.name(), error))?;
-        let content = iceberg_spec::write_manifest_list(&manifests, &snapshot, &[(HEADER_KEY, state)])?;
+        let content =
+            crate::iceberg_spec::write_manifest_list(&manifests, &snapshot, &[(HEADER_KEY, state)])?;
         self.io().create(&snapshot.manifest_list, &content)?;
         Ok(snapshot)
     }
@@ -204,7 +205,7 @@ fn without_version_metrics(mut file: DataFile) -> DataFile {
 fn partition_types(
     metadata: &TableMetadata,
     spec_id: i32,
-) -> Result<(&iceberg_spec::PartitionSpec, Vec<Type>)> {
+) -> Result<(&crate::iceberg_spec::PartitionSpec, Vec<Type>)> {
     let spec = metadata
         .spec(spec_id)
         .ok_or_else(|| corrupt(&metadata.location, format!("no partition spec {spec_id}")))?;
@@ -214,7 +215,7 @@ fn partition_types(
             schemas.find(|schema| schema.field(field.source_id).is_some()).unwrap_or(metadata.schema()),
         )
     });
-    Ok((spec, types.collect::<iceberg_spec::Result<_>>()?))
+    Ok((spec, types.collect::<crate::iceberg_spec::Result<_>>()?))
 }
 
 /// Returns a snapshot's operation and counts (Appendix F of the specification).

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use iceberg_spec::{DataFile, ManifestEntry};
+use crate::iceberg_spec::{DataFile, ManifestEntry};
 
 use super::commit::Transaction;
 use super::data_writer::{DataWriter, discard};

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
-use iceberg_spec::{DataFile, Field, Literal, NameMapping, TableMetadata, Type};
+use crate::iceberg_spec::{DataFile, Field, Literal, NameMapping, TableMetadata, Type};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::ParquetMetaData;
 

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use iceberg_spec::{Content, DataFile, Field, ManifestEntry, Type};
+use crate::iceberg_spec::{Content, DataFile, Field, ManifestEntry, Type};
 
 use super::data_reader::DataReader;
 use super::data_writer::SpoolFile;

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use iceberg_spec::DataFile;
+use crate::iceberg_spec::DataFile;
 
 use super::commit::Transaction;
 use super::expire::ORPHAN_AGE_MS;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use iceberg_spec::{Field, PartitionField, PartitionSpec, TableMetadata, Transform, Type, Update};
+use crate::iceberg_spec::{Field, PartitionField, PartitionSpec, TableMetadata, Transform, Type, Update};
 use ndjson::Value;
 use pipeline::{Partition, PartitionSource};
 
@@ -26,14 +26,14 @@ pub struct TableDefinition<'a> {
 }
 
 impl TableDefinition<'_> {
-    pub(super) fn initial_layout(&self) -> Result<(iceberg_spec::Schema, PartitionSpec)> {
+    pub(super) fn initial_layout(&self) -> Result<(crate::iceberg_spec::Schema, PartitionSpec)> {
         let field = |column: &Column| {
             let field = declared_field(column, self.source_types);
             let is_json_key = field.field_type.is_nested() && self.key.contains(&column.name);
             if is_json_key { new_field(0, column) } else { field }
         };
         let fields = self.schema.columns().iter().map(field).collect();
-        let mut schema = iceberg_spec::Schema { fields, ..iceberg_spec::Schema::default() };
+        let mut schema = crate::iceberg_spec::Schema { fields, ..crate::iceberg_spec::Schema::default() };
         assign_ids(&mut schema.fields, true, &mut 0);
         schema.identifier_field_ids = key_field_ids(&schema, self.key)?;
         for field in &mut schema.fields {
@@ -52,7 +52,7 @@ fn declared_field(column: &Column, source_types: &SourceTypes) -> Field {
     declared.cloned().unwrap_or_else(|| new_field(0, column))
 }
 
-fn find_field<'a>(schema: &'a iceberg_spec::Schema, name: &str, purpose: &str) -> Result<&'a Field> {
+fn find_field<'a>(schema: &'a crate::iceberg_spec::Schema, name: &str, purpose: &str) -> Result<&'a Field> {
     schema.field_named(name).ok_or_else(|| {
         let names: Vec<_> = schema.fields.iter().map(|field| &*field.name).collect();
         unsupported(format!("no column {name} for the {purpose}"))
@@ -62,7 +62,7 @@ fn find_field<'a>(schema: &'a iceberg_spec::Schema, name: &str, purpose: &str) -
 }
 
 /// Returns the IDs of a key that is not the schema's, so that its columns may be doubles too.
-pub(super) fn loose_key_field_ids(schema: &iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
+pub(super) fn loose_key_field_ids(schema: &crate::iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
     let mut field_ids = Vec::new();
     for name in key {
         match find_field(schema, name, "key")? {
@@ -73,7 +73,7 @@ pub(super) fn loose_key_field_ids(schema: &iceberg_spec::Schema, key: &[String])
     Ok(field_ids)
 }
 
-pub(super) fn key_field_ids(schema: &iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
+pub(super) fn key_field_ids(schema: &crate::iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
     let field_id = |name: &String| match find_field(schema, name, "key")? {
         Field { field_type, .. }
             if field_type.is_nested()
@@ -88,7 +88,7 @@ pub(super) fn key_field_ids(schema: &iceberg_spec::Schema, key: &[String]) -> Re
 
 /// Returns the partition fields, without their IDs.
 fn partition_fields(
-    schema: &iceberg_spec::Schema,
+    schema: &crate::iceberg_spec::Schema,
     partitioning: &[Partition],
 ) -> Result<Vec<PartitionField>> {
     let mut fields: Vec<PartitionField> = Vec::new();
@@ -136,7 +136,7 @@ pub(super) fn spec_for(metadata: &TableMetadata, partitioning: &[Partition]) -> 
 /// Returns the spec that has just these levels, of the columns in `schema`.
 pub(super) fn exact_spec(
     metadata: &TableMetadata,
-    schema: &iceberg_spec::Schema,
+    schema: &crate::iceberg_spec::Schema,
     partitioning: &[Partition],
 ) -> Result<PartitionSpec> {
     let mut fields = partition_fields(schema, partitioning)?;
@@ -180,7 +180,7 @@ pub(super) fn widened(
     key_ids: &[i32],
     metadata: &TableMetadata,
     last_column_id: &mut i32,
-) -> std::result::Result<iceberg_spec::Schema, String> {
+) -> std::result::Result<crate::iceberg_spec::Schema, String> {
     let mut schema = layout.schema.clone();
     let partition_fields =
         || metadata.partition_specs.iter().chain([&layout.spec]).flat_map(|spec| &spec.fields);
@@ -276,7 +276,7 @@ fn fit_value(
 
 /// Returns the updates that make a schema, if there is a new one, and a spec the table's current ones.
 pub(super) fn updates_for(
-    schema: Option<&iceberg_spec::Schema>,
+    schema: Option<&crate::iceberg_spec::Schema>,
     spec: &PartitionSpec,
     metadata: &TableMetadata,
     last_column_id: i32,
@@ -289,7 +289,7 @@ pub(super) fn updates_for(
         });
         let next_id = metadata.schemas().iter().map(|schema| schema.schema_id + 1).max().unwrap_or(0);
         if equal.is_none() {
-            let schema = iceberg_spec::Schema { schema_id: next_id, ..new.clone() };
+            let schema = crate::iceberg_spec::Schema { schema_id: next_id, ..new.clone() };
             updates.push(Update::AddSchema { schema, last_column_id });
         }
         updates

@@ -4,7 +4,7 @@ mod rows;
 
 use std::collections::HashSet;
 
-use iceberg_spec::Snapshot;
+use crate::iceberg_spec::Snapshot;
 
 pub(super) use self::rows::OPERATION;
 use super::file_io::normalize;

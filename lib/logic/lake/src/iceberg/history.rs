@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use iceberg_spec::{Snapshot, TableMetadata, Update};
+use crate::iceberg_spec::{Snapshot, TableMetadata, Update};
 
 use super::Table;
 use super::expire::OPERATION;

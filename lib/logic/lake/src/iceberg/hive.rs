@@ -1,6 +1,6 @@
 //! Names Iceberg's types as Hive does, for the columns that Glue shows.
 
-use iceberg_spec::{Field, Type};
+use crate::iceberg_spec::{Field, Type};
 
 /// Returns a type's name in Hive; `None` for a type of a later format version.
 pub(super) fn hive_type(field_type: &Type) -> Option<String> {

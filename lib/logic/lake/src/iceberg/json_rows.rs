@@ -1,6 +1,6 @@
 //! Reads the current rows of a table as JSON.
 
-use iceberg_spec::{Field, Literal};
+use crate::iceberg_spec::{Field, Literal};
 
 use super::data_reader::DataReader;
 use super::primitive::write_json;

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use crate::iceberg_spec::{DataFile, Field, Literal, ManifestEntry, Type};
 use foldhash::HashMap;
-use iceberg_spec::{DataFile, Field, Literal, ManifestEntry, Type};
 
 use super::change_set::Key;
 use super::data_reader::DataReader;

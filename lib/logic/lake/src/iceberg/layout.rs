@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use iceberg_spec::{Field, Literal, PartitionSpec, Transform, Type};
+use crate::iceberg_spec::{Field, Literal, PartitionSpec, Transform, Type};
 use ndjson::Value;
 use parquet::basic::{LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::schema::types::Type as Node;
@@ -59,7 +59,7 @@ pub(super) fn new_field(id: i32, column: &Column) -> Field {
 
 /// The schema and partition spec with which files are written.
 pub(super) struct Layout {
-    pub(super) schema: iceberg_spec::Schema,
+    pub(super) schema: crate::iceberg_spec::Schema,
     pub(super) spec: PartitionSpec,
     /// The fields that have a [`column_type`]. A row has one cell for each.
     pub(super) fields: Vec<Field>,
@@ -82,7 +82,7 @@ struct PartitionSource {
 }
 
 impl Layout {
-    pub(super) fn new(schema: iceberg_spec::Schema, spec: PartitionSpec) -> Result<Self> {
+    pub(super) fn new(schema: crate::iceberg_spec::Schema, spec: PartitionSpec) -> Result<Self> {
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
         for field in &schema.fields {
             match column_type(field) {
@@ -98,7 +98,7 @@ impl Layout {
             .fields
             .iter()
             .map(|field| field.result_type(&schema))
-            .collect::<iceberg_spec::Result<_>>()?;
+            .collect::<crate::iceberg_spec::Result<_>>()?;
         let partition_source = |source_id: i32| {
             let path = schema.path_to(source_id)?;
             let cell = fields.iter().position(|field| field.id == path[0].id)?;

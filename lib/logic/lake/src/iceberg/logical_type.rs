@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use iceberg_spec::{Field, Type};
+use crate::iceberg_spec::{Field, Type};
 use ndjson::Value;
 use serde_json::Value as Json;
 use typed_json::parse;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use crate::iceberg_spec::{DataFile, Field, ManifestEntry};
 use fault::FailureReason;
-use iceberg_spec::{DataFile, Field, ManifestEntry};
 
 use super::change_set::{ChangeSet, Key};
 use super::commit::Transaction;

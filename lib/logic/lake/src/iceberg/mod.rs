@@ -93,8 +93,8 @@ impl From<parquet::errors::ParquetError> for Error {
     }
 }
 
-impl From<iceberg_spec::Error> for Error {
-    fn from(error: iceberg_spec::Error) -> Self {
+impl From<crate::iceberg_spec::Error> for Error {
+    fn from(error: crate::iceberg_spec::Error) -> Self {
         unsupported(error.to_string()).into()
     }
 }

@@ -4,7 +4,7 @@
 
 use std::io::Write;
 
-use iceberg_spec::{Field, Literal, Type};
+use crate::iceberg_spec::{Field, Literal, Type};
 use ndjson::Value;
 use typed_json::{NANOS_PER_DAY, parse, write};
 use values::{number, time};

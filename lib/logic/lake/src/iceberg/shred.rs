@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use iceberg_spec::{Field, Literal, Type};
+use crate::iceberg_spec::{Field, Literal, Type};
 use ndjson::{RawString, Value};
 use typed_json::{ValueError, parse};
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use iceberg_spec::{Field, Snapshot, TableMetadata, Update};
+use crate::iceberg_spec::{Field, Snapshot, TableMetadata, Update};
 
 use super::{Result, Table, corrupt};
 use crate::CommittedOffsets;
@@ -156,7 +156,7 @@ impl Table {
             return Ok(None);
         }
         let uri = &snapshot.manifest_list;
-        let json = iceberg_spec::read_header(&self.io().read(uri)?, HEADER_KEY)
+        let json = crate::iceberg_spec::read_header(&self.io().read(uri)?, HEADER_KEY)
             .map_err(|error| corrupt(uri, error))?;
         json.map(|json| serde_json::from_slice(&json).map_err(|error| corrupt(uri, error))).transpose()
     }

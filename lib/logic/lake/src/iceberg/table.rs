@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use fault::{FailureReason, Fault, FaultKind};
-use iceberg_spec::{
+use crate::iceberg_spec::{
     Content, DataFile, Literal, ManifestEntry, ManifestFile, Snapshot, Status, TableMetadata, Type,
 };
+use fault::{FailureReason, Fault, FaultKind};
 
 use super::catalog::{Catalog, Version};
 use super::data_reader::DataReader;
@@ -133,7 +133,7 @@ impl Table {
     ///
     /// # Errors
     /// Fails if the table's state is corrupt.
-    pub fn readable_schema(&self) -> Result<iceberg_spec::Schema> {
+    pub fn readable_schema(&self) -> Result<crate::iceberg_spec::Schema> {
         let mut schema = self.metadata().schema().clone();
         for former in self.state()?.rollback.into_iter().flat_map(|rollback| rollback.replaced_fields) {
             if let Some(field) = schema.fields.iter_mut().find(|field| field.name == former.name) {
@@ -195,7 +195,7 @@ impl Table {
 
     pub(super) fn manifests_of(&self, snapshot: &Snapshot) -> Result<Vec<ManifestFile>> {
         let uri = &snapshot.manifest_list;
-        iceberg_spec::read_manifest_list(&self.io().read(uri)?).map_err(|error| corrupt(uri, error))
+        crate::iceberg_spec::read_manifest_list(&self.io().read(uri)?).map_err(|error| corrupt(uri, error))
     }
 
     pub(super) fn current_manifests(&self) -> Result<Vec<ManifestFile>> {
@@ -208,7 +208,7 @@ impl Table {
 
     pub(super) fn read_live_entries(&self, manifest: &ManifestFile) -> Result<Vec<ManifestEntry>> {
         let uri = &manifest.manifest_path;
-        let mut entries = iceberg_spec::read_manifest(&self.io().read(uri)?, manifest)
+        let mut entries = crate::iceberg_spec::read_manifest(&self.io().read(uri)?, manifest)
             .map_err(|error| corrupt(uri, error))?;
         entries.retain(|entry| entry.status != Status::Deleted);
         Ok(entries)

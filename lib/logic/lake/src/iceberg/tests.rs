@@ -222,7 +222,7 @@ fn appending_writers_of_one_input_both_commit() {
 fn frequent_commits_keep_few_versions_and_snapshots_and_a_slow_writer_loses_nothing() {
     let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
     let updates = [("bareplane.history.recent-snapshots".to_owned(), "5".to_owned())].into();
-    let update = iceberg_spec::Update::SetProperties { updates };
+    let update = crate::iceberg_spec::Update::SetProperties { updates };
     lake.table().commit_updates(|_| Ok(vec![update.clone()])).unwrap();
     let stale = lake.table();
     for number in 0..30 {

@@ -10,8 +10,8 @@ mod replace;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use crate::iceberg_spec::{Content, DataFile, Field, Update};
 use fault::FailureReason;
-use iceberg_spec::{Content, DataFile, Field, Update};
 use pipeline::Partition;
 use values::time::TimestampParser;
 
@@ -66,7 +66,7 @@ pub struct TableWriter {
     is_appending: bool,
     layout: Arc<Layout>,
     /// The table's schema and highest field ID, from which `layout` was derived.
-    base_schema: iceberg_spec::Schema,
+    base_schema: crate::iceberg_spec::Schema,
     base_last_column_id: i32,
     last_column_id: i32,
     key_cells: Vec<usize>,
@@ -433,8 +433,10 @@ impl TableWriter {
     /// Moves the values of former fields into the current fields of their names. Returns the number of rewritten files.
     pub(super) fn restore_columns(table: Table, former_fields: &[Field], target_bytes: u64) -> Result<u64> {
         let mut writer = Self::new(table, &[], &[], target_bytes)?;
-        let former =
-            iceberg_spec::Schema { fields: former_fields.to_vec(), ..iceberg_spec::Schema::default() };
+        let former = crate::iceberg_spec::Schema {
+            fields: former_fields.to_vec(),
+            ..crate::iceberg_spec::Schema::default()
+        };
         let replaced = replaced_fields(&former, &writer.layout);
         Ok(writer.commit_replacing(&BTreeMap::new(), &replaced)?.rewritten_files)
     }
@@ -596,7 +598,7 @@ fn cells_of(layout: &Layout, field_ids: &[i32]) -> Vec<usize> {
 }
 
 /// Returns the fields of `old` whose columns have another field ID in `layout`, by their cell.
-fn replaced_fields(old: &iceberg_spec::Schema, layout: &Layout) -> HashMap<usize, Field> {
+fn replaced_fields(old: &crate::iceberg_spec::Schema, layout: &Layout) -> HashMap<usize, Field> {
     let replaced = |(index, field): (usize, &Field)| {
         Some((index, old.field_named(&field.name).filter(|old| old.id != field.id)?.clone()))
     };
@@ -604,7 +606,10 @@ fn replaced_fields(old: &iceberg_spec::Schema, layout: &Layout) -> HashMap<usize
 }
 
 /// Whether files that were written with one schema are valid for a later one, and lose no column in it.
-pub(super) fn is_readable_as(written: &iceberg_spec::Schema, current: &iceberg_spec::Schema) -> bool {
+pub(super) fn is_readable_as(
+    written: &crate::iceberg_spec::Schema,
+    current: &crate::iceberg_spec::Schema,
+) -> bool {
     let is_kept = |field: &Field| {
         current.field(field.id).is_some_and(|kept| field.field_type.is_promotable_to(&kept.field_type))
     };

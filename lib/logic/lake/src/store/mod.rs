@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use local::LocalStore;
 use s3::S3Store;
 
-pub(crate) use ::s3::CreateOutcome;
+pub(crate) use aws::s3::CreateOutcome;
 pub use s3::S3Options;
 
 use crate::log::parse_entry_number;
@@ -37,7 +37,7 @@ impl Store {
     /// Fails if the URL has another scheme or the options are invalid.
     pub fn from_url(url: &str, options: Option<S3Options>) -> Result<Self> {
         if let Some(location) = url.strip_prefix("s3://") {
-            let s3 = S3Store::new(location, options.ok_or(::s3::Error::InvalidEndpoint)?)?;
+            let s3 = S3Store::new(location, options.ok_or(aws::s3::Error::InvalidEndpoint)?)?;
             return Ok(Self(Backend::S3(Box::new(s3))));
         }
         match url.strip_prefix("file:") {

@@ -5,8 +5,8 @@ use std::io::Seek;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use aws::s3::Bucket;
 use process::StopSignal;
-use s3::Bucket;
 
 use crate::error::io_error;
 use crate::log::parse_entry_number;
@@ -36,8 +36,8 @@ impl S3Store {
         location: &str,
         S3Options { aws, spool_dir, max_attempts, stop }: S3Options,
     ) -> Result<Self> {
-        let bucket = match Bucket::new(location, s3::Options { aws, max_attempts, stop }) {
-            Err(s3::Error::InvalidUrl(url)) => return Err(Error::InvalidUrl(url)),
+        let bucket = match Bucket::new(location, aws::s3::Options { aws, max_attempts, stop }) {
+            Err(aws::s3::Error::InvalidUrl(url)) => return Err(Error::InvalidUrl(url)),
             bucket => bucket?,
         };
         Ok(Self { bucket, spool_dir })
@@ -47,7 +47,7 @@ impl S3Store {
     pub(super) fn open(&self, name: &str, bytes: u64) -> Result<Option<fs::File>> {
         let mut local_copy = tempfile::tempfile_in(&self.spool_dir).map_err(io_error(&self.spool_dir))?;
         let exists = match self.bucket.download(name, bytes, &local_copy) {
-            Err(s3::Error::File(error)) => return Err(io_error(&self.spool_dir)(error)),
+            Err(aws::s3::Error::File(error)) => return Err(io_error(&self.spool_dir)(error)),
             exists => exists?,
         };
         local_copy.rewind().map_err(io_error(&self.spool_dir))?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use cidr::{Cidr, Family};
 use file_transaction::DesiredEntry;
+use values::cidr::{Cidr, Family};
 
 use super::ports::{Protocol, Rule};
 use crate::{Machine, Requirements, Result};

@@ -3,10 +3,10 @@
 use std::process::Command;
 use std::time::Duration;
 
-use cidr::{Cidr, Family};
 use conf::nftables::Script;
 use file_transaction::DesiredEntry;
 use process::RunOptions;
+use values::cidr::{Cidr, Family};
 
 use super::ports::{Protocol, Rule};
 use crate::{Error, Machine, Result};

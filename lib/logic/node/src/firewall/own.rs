@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use cidr::{Cidr, Family};
 use platform::{PortRange, Role};
+use values::cidr::{Cidr, Family};
 
 use super::nft::accept_rules;
 use super::ports::{Protocol, Rule, host_cidrs, pod_cidrs, required_rules};

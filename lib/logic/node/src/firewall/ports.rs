@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use cidr::{Cidr, Family};
 use platform::{Encap, Host, Platform, PortRange, Role, monitor};
+use values::cidr::{Cidr, Family};
 
 use crate::Requirements;
 

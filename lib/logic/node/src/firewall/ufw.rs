@@ -3,8 +3,8 @@
 //! ufw's commands cannot express protocol 4 or protocol 112. These two files are meant for the administrator,
 //! and ufw loads them before its own rules (ufw-framework(8)).
 
-use cidr::{Cidr, Family};
 use file_transaction::DesiredEntry;
+use values::cidr::{Cidr, Family};
 
 use super::ports::Rule;
 use crate::{Machine, Result};

@@ -178,7 +178,7 @@ impl Vault<'_> {
                 ("AWS_SECRET_ACCESS_KEY", store::read_secret_key(&login)?),
             ]);
             if let Some(file) = &login.ca_file {
-                ca = Some(x509::Bundle::read(file.as_ref()).context("reading the store's CA")?.to_pem());
+                ca = Some(pki::x509::Bundle::read(file.as_ref()).context("reading the store's CA")?.to_pem());
             }
         } else {
             environment.push(("RESTIC_REPOSITORY", format!("{}/{path}", self.offsite.url)));

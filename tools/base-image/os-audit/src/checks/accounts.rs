@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base_image_records::{Remedy, SettingSyntax};
+use cluster_records::{Remedy, SettingSyntax};
 use conf::accounts::User;
 use hardening::settings::ConfigKey;
 use records::Status;

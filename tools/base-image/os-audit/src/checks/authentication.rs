@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use conf::sudoers::{Include, Sudoers};
 use hardening::{Files, pam, words};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use conf::accounts::{parse_group, parse_passwd};
 use hardening::{Files, init, is_within};
 use records::Status;

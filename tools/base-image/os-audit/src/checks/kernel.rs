@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use conf::sysctl;
 use hardening::kernel::{built_in_defaults, find_module_block};
 use hardening::{Files, init};

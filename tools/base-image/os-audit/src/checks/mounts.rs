@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use conf::fstab::{self, Fstab};
 use hardening::Files;
 use hardening::init::{self, InitSystem};

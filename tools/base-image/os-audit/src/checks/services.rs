@@ -1,6 +1,6 @@
 //! Checks whether services are installed, enabled or masked, under systemd, `OpenRC` or System V init.
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use hardening::Files;
 use hardening::init::{self, InitSystem, UNIT_DIRECTORIES};
 use records::Status;

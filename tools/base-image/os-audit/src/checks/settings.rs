@@ -1,6 +1,6 @@
 //! Checks of key-value settings, and of forbidden words in configuration files.
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use hardening::Files;
 use hardening::settings::{ConfigKey, ConfigValue, FileRole};
 use records::Status;
@@ -77,7 +77,7 @@ pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Res
 mod tests {
     use std::time::SystemTime;
 
-    use base_image_records::SettingSyntax;
+    use cluster_records::SettingSyntax;
 
     use super::*;
     use crate::rules::ValueConstraint;

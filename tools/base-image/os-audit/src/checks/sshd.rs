@@ -1,6 +1,6 @@
 //! Checks of sshd settings, both global and in `Match` blocks.
 
-use base_image_records::Remedy;
+use cluster_records::Remedy;
 use conf::sshd;
 use records::Status;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use base_image_records::SettingSyntax;
+use cluster_records::SettingSyntax;
 use hardening::Scale;
 use records::Severity;
 use yaml::{Field, MappingReader, Problem, Problems};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use base_image_records::AuditTargetKind;
+use cluster_records::AuditTargetKind;
 use hardening::Files;
 use hardening::pod_data::{self, PodData};
 use nix::errno::Errno;

@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use base_image_records::AuditTargetKind;
+use cluster_records::AuditTargetKind;
 use oci::{Entry, Image, Limits};
 
 use super::{Node, NodeKind, System, max_file_bytes};

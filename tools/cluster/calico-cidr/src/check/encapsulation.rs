@@ -1,9 +1,9 @@
 //! Checks the encapsulation settings (IP in IP, VXLAN).
 
 use calico::{InstallMethod, SettingKind, encap_name, pool_encapsulations};
-use cidr::Family;
 use platform::Encap;
 use records::{Finding, Severity};
+use values::cidr::Family;
 
 use super::{IPPOOL_REFERENCE, Manifest, SET_COMMAND};
 

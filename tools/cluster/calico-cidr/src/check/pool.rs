@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 
 use calico::{InstallMethod, Setting, SettingKind, SettingState};
-use cidr::limits;
-use cidr::{Cidr, Error, Family};
 use records::{Finding, Severity};
+use values::cidr::limits;
+use values::cidr::{Cidr, Error, Family};
 
 use super::{IPPOOL_REFERENCE, Manifest, SET_COMMAND, is_block_size};
 
@@ -111,7 +111,7 @@ impl Manifest<'_, '_> {
                 });
             }
         }
-        if let Some(range) = cidr::reserved_ranges().find(|range| range.cidr.overlaps(cidr)) {
+        if let Some(range) = values::cidr::reserved_ranges().find(|range| range.cidr.overlaps(cidr)) {
             let reason = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
             let finding = if range.is_overlap_tolerable {
                 self.warn(setting, "reserved", reason)

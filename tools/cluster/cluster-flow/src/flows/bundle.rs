@@ -111,7 +111,8 @@ fn mask_values(value: &mut Value) {
 
 /// The document travels inside the script, since a host in trouble may be unable to store a file.
 fn collect(run: &mut Run, args: &Args, hosts: &Hosts) -> Outcome<Vec<HostResult>> {
-    let script = format!("#!/bin/bash\nDOCUMENT={}\n{SCRIPT}", quoting::shell_word(&run.document.host_text));
+    let script =
+        format!("#!/bin/bash\nDOCUMENT={}\n{SCRIPT}", values::quoting::shell_word(&run.document.host_text));
     let socket = run.platform().load_balancing.as_ref().map_or("", |settings| &settings.stats_socket);
     let command = Remote::script(&script)
         .args(["collect", &run.install_dir(), &format!("{}m", args.minutes), "{roles}"])

@@ -131,7 +131,7 @@ impl Request {
         let context = "- context:\n";
         kubeconfig.replacen(
             context,
-            &format!("{context}    namespace: {}\n", quoting::yaml_string(namespace)),
+            &format!("{context}    namespace: {}\n", values::quoting::yaml_string(namespace)),
             1,
         )
     }

@@ -136,12 +136,12 @@ fn keeper_of_access(run: &Run) -> Hosts {
 fn describe_backup(run: &mut Run, path: &str) -> Outcome<String> {
     let context = format!("reading {path}");
     let file = File::open(path).context(&context)?;
-    if !backup_archive::is_archive(&file) {
+    if !archive::backup::is_archive(&file) {
         run.report.message("the snapshot does not tell its age; all changes since it was taken are lost");
         return Ok("a snapshot".to_owned());
     }
 
-    let metadata = backup_archive::read_metadata(&file).context(&context)?;
+    let metadata = archive::backup::read_metadata(&file).context(&context)?;
     let age = values::time::parse_system_time(&metadata.created_at).and_then(|time| time.elapsed().ok());
     let age = match age.unwrap_or_default().as_secs() / 60 {
         minutes @ ..120 => format!("{minutes} min"),
@@ -190,7 +190,7 @@ fn fetch_backup(run: &mut Run, name: &str, identity: &str) -> Outcome<String> {
     if run.system.find("backup-store").is_none() {
         return run.refuse(
             2,
-            format!("not in the PATH: backup-store; {}", platform_records::install_hint("backup")),
+            format!("not in the PATH: backup-store; {}", cluster_records::install_hint("backup")),
         );
     }
     let path = run.work.path("backup.tar");

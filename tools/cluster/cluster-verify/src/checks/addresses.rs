@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use cidr::{Cidr, Family};
 use kubernetes::Node;
 use platform::{Host, Platform};
 use records::{Finding, Rule, Severity, Status};
+use values::cidr::{Cidr, Family};
 
 use super::pairing::Pairing;
 use super::{CLUSTER_TARGET, comma_list, node_hosts, rule};

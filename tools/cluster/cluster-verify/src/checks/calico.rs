@@ -1,10 +1,10 @@
 //! Checks that Calico runs on every node and is configured as in the platform document.
 
-use cidr::{Cidr, Family};
 use cluster_records::alarms;
 use kubernetes::{DaemonSet, IpPool, Node};
 use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
+use values::cidr::{Cidr, Family};
 
 use super::{CLUSTER_TARGET, comma_list, node_hosts, rule};
 use crate::snapshot::Snapshot;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use load_balancing_records::VipVerdict;
+use cluster_records::VipVerdict;
 use records::{Finding, Status};
 use serde_json::{Value, json};
 

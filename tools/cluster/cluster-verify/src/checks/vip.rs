@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use load_balancing_records::{Vip, VipVerdict};
+use cluster_records::{Vip, VipVerdict};
 use platform::Platform;
 use records::{Finding, Rule, Severity, Status};
 

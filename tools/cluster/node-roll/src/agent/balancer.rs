@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use balancer::haproxy::{ServerState, Socket};
+use balancer::keepalived::Daemon;
 use cli::Context;
-use haproxy::{ServerState, Socket};
-use keepalived::Daemon;
-use load_balancing_records::VrrpState;
+use cluster_records::VrrpState;
 
 use super::host::{nft, run_system_program, systemctl};
 use super::{quiesce, to_reply};
@@ -26,7 +26,7 @@ pub(super) fn answer(socket: &str, vips: &[IpAddr], request: BalancerRequest) ->
             let vrrp = vrrp_state(vips);
             let backends = match haproxy.server_states(deadline) {
                 // A balancer that is broken, or not set up yet, sends no requests anywhere.
-                Err(haproxy::Error::Connect(_)) if matches!(vrrp, Vrrp::Stopped | Vrrp::Fault) => {
+                Err(balancer::haproxy::Error::Connect(_)) if matches!(vrrp, Vrrp::Stopped | Vrrp::Fault) => {
                     BTreeMap::new()
                 }
                 result => by_backend(result.context(format!("asking {socket}"))?),
@@ -37,7 +37,7 @@ pub(super) fn answer(socket: &str, vips: &[IpAddr], request: BalancerRequest) ->
         BalancerRequest::SetHealthChecks { server: ServerName { backend, server }, is_enabled } => {
             match haproxy.set_health_checks(&backend, &server, is_enabled, deadline) {
                 // haproxy has no such check, or does not run and will start with it enabled.
-                Err(haproxy::Error::Rejected(_) | haproxy::Error::Connect(_)) => {}
+                Err(balancer::haproxy::Error::Rejected(_) | balancer::haproxy::Error::Connect(_)) => {}
                 result => result.context(CONTEXT)?,
             }
             to_reply(Ok(()))
@@ -67,9 +67,9 @@ fn by_backend(states: Vec<ServerState>) -> BTreeMap<String, BTreeMap<String, Ser
     let mut backends: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for state in states {
         let admin = match state.admin {
-            haproxy::AdminState::Ready => AdminState::Ready,
-            haproxy::AdminState::Drain => AdminState::Drain,
-            haproxy::AdminState::Maint => AdminState::Maint,
+            balancer::haproxy::AdminState::Ready => AdminState::Ready,
+            balancer::haproxy::AdminState::Drain => AdminState::Drain,
+            balancer::haproxy::AdminState::Maint => AdminState::Maint,
         };
         backends.entry(state.backend).or_default().insert(state.server, Server { is_up: state.is_up, admin });
     }
@@ -84,9 +84,9 @@ fn set_states(haproxy: &Socket, states: &[(ServerName, AdminState)], deadline: I
             continue;
         }
         let state = match state {
-            AdminState::Ready => haproxy::AdminState::Ready,
-            AdminState::Drain => haproxy::AdminState::Drain,
-            AdminState::Maint => haproxy::AdminState::Maint,
+            AdminState::Ready => balancer::haproxy::AdminState::Ready,
+            AdminState::Drain => balancer::haproxy::AdminState::Drain,
+            AdminState::Maint => balancer::haproxy::AdminState::Maint,
         };
         haproxy
             .set_server_state(backend, server, state, deadline)
@@ -123,7 +123,7 @@ fn stop_keepalived(haproxy: &Socket, vips: &[IpAddr], disable: bool) -> Result<V
     if disable {
         systemctl(&["disable", "keepalived"])?;
     }
-    let local_addresses = arp_ndp::local_addresses().context("reading the host's addresses")?;
+    let local_addresses = balancer::arp_ndp::local_addresses().context("reading the host's addresses")?;
     if !local_addresses.iter().any(|local| vips.contains(&local.address)) {
         return systemctl(&["stop", "keepalived"]).map(|()| Vec::new());
     }

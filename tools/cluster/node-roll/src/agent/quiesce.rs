@@ -10,8 +10,8 @@ use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use balancer::haproxy::{Session, Socket};
 use cli::Context;
-use haproxy::{Session, Socket};
 use rustix::process::{getpriority_process, setpriority_process};
 
 use super::connections::{self, Connection};

@@ -47,12 +47,15 @@ fn open(source: &Source) -> Result<Option<impl Read + use<>>> {
         content = Box::new(MultiGzDecoder::new(io::Cursor::new(head).chain(content)));
         head = read_head(&mut content).unwrap_or_default();
     }
-    Ok(head.first_chunk().is_some_and(tar_header::is_intact).then(|| io::Cursor::new(head).chain(content)))
+    Ok(head
+        .first_chunk()
+        .is_some_and(archive::tar_header::is_intact)
+        .then(|| io::Cursor::new(head).chain(content)))
 }
 
 fn read_head(content: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    content.take(tar_header::BLOCK_BYTES as u64).read_to_end(&mut head)?;
+    content.take(archive::tar_header::BLOCK_BYTES as u64).read_to_end(&mut head)?;
     Ok(head)
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dockerfile::{Instruction, Variables};
+use app_files::dockerfile::{Instruction, Variables};
 use oci::{Digest, Platform};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -109,7 +109,7 @@ impl Config {
         instruction: &Instruction,
         variables: &Variables,
         has_own_cmd: bool,
-    ) -> Result<(), dockerfile::Error> {
+    ) -> Result<(), app_files::dockerfile::Error> {
         let text = || instruction.expand(&instruction.text, variables);
         let settings = &mut self.settings;
         match instruction.keyword.as_str() {
@@ -167,7 +167,7 @@ impl Settings {
     }
 }
 
-fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, dockerfile::Error> {
+fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, app_files::dockerfile::Error> {
     let (kind, command) = instruction.text.split_once(char::is_whitespace).unwrap_or((&instruction.text, ""));
     let test = match (kind.to_uppercase().as_str(), command.trim()) {
         ("NONE", "") => json!(["NONE"]),

@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use app_files::dockerfile::Ignore;
 use cli::Context;
-use dockerfile::Ignore;
 
 use super::tree::{File, Files, Kind, Node};
 

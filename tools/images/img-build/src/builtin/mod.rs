@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use app_files::dockerfile::Dockerfile;
 use cli::{Context, Error};
-use dockerfile::Dockerfile;
 use oci::{Descriptor, ImageSource, Manifest, media_type};
 
 use crate::base::BaseImage;
@@ -49,8 +49,8 @@ impl From<Error> for Failure {
     }
 }
 
-impl From<dockerfile::Error> for Failure {
-    fn from(error: dockerfile::Error) -> Self {
+impl From<app_files::dockerfile::Error> for Failure {
+    fn from(error: app_files::dockerfile::Error) -> Self {
         Self::Unsupported(error.to_string())
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use app_files::dockerfile::{Base, Dockerfile, Instruction, Variables};
 use cli::{Context, Error};
-use dockerfile::{Base, Dockerfile, Instruction, Variables};
 use oci::Platform;
 
 use super::config::Config;
@@ -103,7 +103,7 @@ impl<'a> Planner<'a> {
             return Ok(stage.clone());
         }
         let (file, mut has_own_cmd) = (self.file, false);
-        let dockerfile::Stage { from, base, instructions, .. } = &file.stages[index];
+        let app_files::dockerfile::Stage { from, base, instructions, .. } = &file.stages[index];
         let platform = from.flag("platform", &file.globals)?.map(|text| text.parse()).transpose();
         let mut stage = self.start(base, platform.context(format!("reading line {}", from.line))?)?;
         if stage.config.settings.on_build.as_ref().is_some_and(|triggers| !triggers.is_empty()) {

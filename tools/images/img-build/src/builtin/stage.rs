@@ -5,9 +5,9 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use app_files::dockerfile::Variables;
 use cli::{Context, Error};
 use conf::accounts::{parse_group, parse_passwd};
-use dockerfile::Variables;
 
 use super::config::Config;
 use super::layer::Contents;

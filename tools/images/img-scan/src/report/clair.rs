@@ -80,7 +80,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use image_records::{Coverage, Package, PackageType};
+    use delivery_records::{Coverage, Package, PackageType};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! GitLab's container scanning report, schema 15.0.4.
 
-use image_records::Vulnerability;
+use delivery_records::Vulnerability;
 use records::Status;
 use serde_json::{Value, json};
 

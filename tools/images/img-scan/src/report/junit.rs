@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{CoveredSet, DataState, Vulnerability};
-use junit::{Cause, Outcome, TestCase};
+use ci_reports::junit::{Cause, Outcome, TestCase};
+use delivery_records::{CoveredSet, DataState, Vulnerability};
 use records::Status;
 
 use super::{ScanResult, title};
@@ -12,7 +12,7 @@ use crate::scan::describe_set;
 
 pub(super) fn report(scan: &ScanResult) -> String {
     let suites: Vec<_> = scan.coverage.sets.iter().map(|set| suite(scan, set)).collect();
-    junit::write_suites(Some(&scan.coverage.target), &suites)
+    ci_reports::junit::write_suites(Some(&scan.coverage.target), &suites)
 }
 
 fn suite(scan: &ScanResult, set: &CoveredSet) -> (String, Vec<TestCase>) {
@@ -53,7 +53,7 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> (String, Vec<TestCase>) {
 
 #[cfg(test)]
 mod tests {
-    use image_records::{Coverage, PackageType};
+    use delivery_records::{Coverage, PackageType};
 
     use super::*;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{DataState, Vulnerability};
-use quoting::percent_encode;
+use delivery_records::{DataState, Vulnerability};
 use records::{Severity, Status};
 use serde_json::{Value, json};
+use values::quoting::percent_encode;
 
 use super::{ScanResult, title};
 use crate::scan::describe_set;
@@ -116,7 +116,7 @@ fn security_severity(severity: Severity) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use image_records::{Coverage, UnreadableFile};
+    use delivery_records::{Coverage, UnreadableFile};
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use load_balancing_records::HostDrillClient;
+use cluster_records::HostDrillClient;
 
 const INTERVAL: Duration = Duration::from_millis(200);
 

@@ -2,7 +2,7 @@
 
 use std::net::UdpSocket;
 
-use load_balancing_records::DrillHost;
+use cluster_records::DrillHost;
 use maintenance::redundancy::{Kind, SinglePoint, single_hosts};
 use platform::Host;
 

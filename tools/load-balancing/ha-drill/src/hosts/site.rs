@@ -45,7 +45,7 @@ impl Site<'_> {
         let line = ["sh", "-ec", script, "sh"]
             .iter()
             .chain(args)
-            .map(|word| quoting::shell_word(word))
+            .map(|word| values::quoting::shell_word(word))
             .collect::<Vec<_>>();
         let output =
             run("ssh-fan", &["run", "-q", "--host-timeout", "30s", "--raw", "--", &line.join(" ")], input)?;

@@ -1,6 +1,6 @@
 //! The turns as text: a table, and below it their reasons and notes.
 
-use load_balancing_records::DrillHost;
+use cluster_records::DrillHost;
 
 const LEGEND: &str =
     "Failed requests: during the fault + after it. Times: from its start; `healthy` from its end.";

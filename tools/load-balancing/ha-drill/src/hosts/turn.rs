@@ -5,8 +5,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::Error;
+use cluster_records::DrillHost;
 use fault::FaultKind;
-use load_balancing_records::DrillHost;
 use maintenance::identify;
 use maintenance::redundancy::Placement;
 use platform::{Failover, Host, Role};

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use probe::{Target, Trust};
+use connection::probe::{Target, Trust};
 
 use super::Options;
 use super::register::{Failure, Operation, Success};
@@ -45,7 +45,7 @@ impl Application {
             let context = format!("trying {url}");
             match application.request(deadline) {
                 Ok(_) => Ok(application),
-                Err(failure) if failure.code() == probe::Cause::Certificate.as_str() => {
+                Err(failure) if failure.code() == connection::probe::Cause::Certificate.as_str() => {
                     Err(Error::invalid(context, failure).hint("give the application's CA with --cacert FILE"))
                 }
                 Err(failure) => Err(Error::unavailable(context, failure)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use load_balancing_records::{DrillFailedRequest, ObservingClient};
+use cluster_records::{DrillFailedRequest, ObservingClient};
 
 use super::register::{Failure, Operation, Success};
 use crate::measure::duration_ms;

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
 
-use probe::{Target, Trust};
+use connection::probe::{Target, Trust};
 use process::StopSignal;
 use tempfile::TempDir;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
+use cluster_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 
 use super::UnknownName;
 

@@ -162,7 +162,7 @@ impl Operator {
 mod tests {
     use super::*;
 
-    fn servers() -> Vec<load_balancing_records::LbServer> {
+    fn servers() -> Vec<cluster_records::LbServer> {
         let stat_rows = |backend, server, status, sessions| {
             let rows = [("pxname", backend), ("svname", server), ("status", status), ("scur", sessions)];
             rows.map(|(name, value)| format!("S.{backend}.{server}.0.{name}.1:K:str:{value}\n")).concat()
@@ -173,11 +173,11 @@ mod tests {
             stat_rows("api", "cp3", "DRAIN", "4"),
             stat_rows("web", "w1", "no check", "1"),
         ];
-        haproxy::parse_servers(&stats_output.concat()).unwrap()
+        balancer::haproxy::parse_servers(&stats_output.concat()).unwrap()
     }
 
     fn evaluate(text: &str) -> Result<bool, UnknownName> {
-        let workers = haproxy::parse_processes(
+        let workers = balancer::haproxy::parse_processes(
             "1 master 2 [failed: 1] 0d00h00m09s 2.6\n# workers\n2 worker 0 0d00h00m01s 2.6\n# old workers\n3 worker 1 0d00h01m01s 2.6\n",
         );
         let snapshot = Snapshot { servers: &servers(), workers: &workers.unwrap() };

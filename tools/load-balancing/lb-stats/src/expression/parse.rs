@@ -8,7 +8,7 @@
 //! operator   = ">=" | "<=" | "==" | "=" | "!=" | ">" | "<"
 //! ```
 
-use load_balancing_records::ServerStatus;
+use cluster_records::ServerStatus;
 
 use super::call::{ArgumentKind, Call, FUNCTIONS};
 use super::{Node, Operator, Term};

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use app_files::dockerfile::{Dockerfile, Ignore, Variables};
+use app_files::java::Settings;
 use cli::warn_with_hint;
-use dockerfile::{Dockerfile, Ignore, Variables};
-use java_app::Settings;
 
 use super::application::Application;
 use super::pom::VERSION_VARIABLE;

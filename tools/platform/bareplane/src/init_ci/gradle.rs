@@ -241,8 +241,9 @@ fn build(directory: &Path, path: &str, java: u32, packaging: Packaging) -> Build
     };
     let run = |task: Option<&str>| {
         let separator = if path.is_empty() { "" } else { ":" };
-        let task = task
-            .map_or_default(|task| format!(" {}", quoting::shell_word(&format!("{separator}{path}:{task}"))));
+        let task = task.map_or_default(|task| {
+            format!(" {}", values::quoting::shell_word(&format!("{separator}{path}:{task}")))
+        });
         format!("{gradle} --no-daemon build{task}")
     };
     let base = directory.join("build").display().to_string();
@@ -274,7 +275,7 @@ fn build(directory: &Path, path: &str, java: u32, packaging: Packaging) -> Build
     };
     let output = format!("{base}/{output}");
     let module_task =
-        format!("--no-daemon {}", quoting::shell_word(&format!(":{path}:build").replace("::", ":")));
+        format!("--no-daemon {}", values::quoting::shell_word(&format!(":{path}:build").replace("::", ":")));
     Build {
         image,
         module_commands: commands

@@ -70,7 +70,7 @@ pub(crate) fn run(name: &str, path: &Path, out: &mut Out) -> Result {
         cli::info(format!("wrote {}", path.display()));
     }
 
-    let path = quoting::shell_word(&path.display().to_string());
+    let path = values::quoting::shell_word(&path.display().to_string());
     cli::info(format!(
         "replace the names that end in .lan, then run: ci-render --target gitlab --out .gitlab-ci.yml {path}"
     ));

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use quoting::{shell_word, yaml_string};
+use values::quoting::{shell_word, yaml_string};
 
 use super::application::Application;
 use super::runtime::Runtime;

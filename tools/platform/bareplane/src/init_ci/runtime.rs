@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use java_app::{Settings, Variables};
+use app_files::java::{Settings, Variables};
 
 use super::application::Application;
 use super::arguments::Arguments;

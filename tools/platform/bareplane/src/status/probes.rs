@@ -6,12 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use cli::{Context, Result};
+use cluster_records::ProbeResult;
 use platform::{BmcKind, Platform};
-use platform_records::ProbeResult;
 use process::{ProcessExit, RunOptions};
-use quoting::shell_word;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use values::quoting::shell_word;
 
 use super::facts::Unit;
 use super::host::{Caller, Prober, Settings};

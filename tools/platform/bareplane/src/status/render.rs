@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::time::SystemTime;
 
+use cli::exposition::MetricsPage;
 use cli::{Out, Result};
-use exposition::MetricsPage;
-use platform_records::AreaStatus;
+use cluster_records::AreaStatus;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
@@ -132,7 +132,7 @@ fn fold(effects: &[String], columns: usize) -> String {
 }
 
 fn metrics(cluster: &str, reports: &[Report]) -> String {
-    let mut page = MetricsPage::new(exposition::Format::Prometheus);
+    let mut page = MetricsPage::new(cli::exposition::Format::Prometheus);
     let states = reports.iter().flat_map(|report| {
         let series = |(status, name, _)| {
             (

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use kafka::Partitioner;
 use message::json_null;
 use records::Reject;
-use schema_registry_options::Encoders;
+use schema_registry::Encoders;
 use streaming_records::SourceColumns;
 use topic_messages::{Delivery, Partitioning, ProducerRecord, RecordPreparer, Settings};
 

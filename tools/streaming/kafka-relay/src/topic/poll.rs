@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kafka::{Event, Message};
-use schema_registry_options::Decoded;
+use schema_registry::Decoded;
 use streaming_records::Marks;
 use topic_messages::{InvalidMessage, ProducerRecord};
 

@@ -33,7 +33,7 @@ impl Stores<'_> {
         if let Sink::Nosql(store) = sink {
             return self.search_key_values(store, place, &target);
         }
-        let Some(store) = Store::open(sink, self.access)? else {
+        let Some(store) = Store::open(sink, self.access.stop, |lake| self.access.open_step(lake))? else {
             return Ok(vec![ERASED.unknown(
                 &target,
                 "Redshift is not searched; it loses the row with its next load and VACUUM",
@@ -94,7 +94,7 @@ impl Stores<'_> {
         for reader in &place.readers {
             if let pipeline::StepKind::Sink(sink @ Sink::Warehouse(warehouse)) = reader.kind
                 && warehouse.from == lake.name
-                && let Some(store) = Store::open(sink, self.access)?
+                && let Some(store) = Store::open(sink, self.access.stop, |lake| self.access.open_step(lake))?
                 && store.identity(&place.topic)?.is_some()
             {
                 self.keeps_row(sink, place, |on_row| store.read(&place.topic, None, on_row))?;

@@ -60,7 +60,7 @@ impl Remover<'_> {
 
         for sink in &self.pipeline.sinks {
             if self.captured.copied_topics(self.pipeline, sink).contains(topic) {
-                match Store::open(sink, self.access)? {
+                match Store::open(sink, self.access.stop, |lake| self.access.open_step(lake))? {
                     Some(store) => store.drop_table(&self.pipeline.name, topic)?,
                     None => leave_to_user(sink),
                 }
@@ -70,7 +70,7 @@ impl Remover<'_> {
     }
 
     fn remove_former_copies(&self, sink: &Sink, topics: &[String]) -> cli::Result<()> {
-        let Some(store) = Store::open(sink, self.access)? else {
+        let Some(store) = Store::open(sink, self.access.stop, |lake| self.access.open_step(lake))? else {
             leave_to_user(sink);
             return Ok(());
         };
@@ -88,7 +88,7 @@ impl Remover<'_> {
     fn is_in_use(&self, topic: &str, identity: &str) -> cli::Result<bool> {
         for sink in &self.pipeline.sinks {
             if self.captured.copied_topics(self.pipeline, sink).contains(topic)
-                && let Some(store) = Store::open(sink, self.access)?
+                && let Some(store) = Store::open(sink, self.access.stop, |lake| self.access.open_step(lake))?
                 && store.identity(topic)?.as_deref() == Some(identity)
             {
                 return Ok(true);

@@ -3,8 +3,8 @@
 use std::time::UNIX_EPOCH;
 
 use cli::{Answer, Context, Error, Out};
-use iceberg_spec::Content;
 use lake::iceberg::{self, Catalog, Compaction, Table};
+use lake::iceberg_spec::Content;
 use pipeline::{Span, TopicKind};
 use process::StopSignal;
 use records::{Finding, Severity, Status};

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 use cli::Context;
 use kafka::{Message, TopicPartition};
 use message::change::{self, Op};
-use schema_registry_options::{DecodeError, Decoder, NEEDS_REGISTRY, is_framed};
+use schema_registry::{Decoder, Error as DecodeError, NEEDS_REGISTRY, is_framed};
 use streaming_records::Marks;
 
 use super::copartition::CopartitionCheck;

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use capture_stream::{
     Change, Copies, CopyState, FollowOptions, Rejected, ResultFollower, Stream, copy_name, warehouse_column,
 };
-use capture_stream_options::Console;
 use cli::{Answer, Context, Error};
+use database::UrlText;
 use database::WaitPolicy;
 use database::load::{Column, Session, quote_identifier, quote_literal};
-use database_options::UrlText;
 use kafka_options::BrokerArgs;
+use kafka_options::progress::Console;
 use message::change::SnapshotRow;
 use pipeline::{Pipeline, Sink, Warehouse};
 use process::StopSignal;

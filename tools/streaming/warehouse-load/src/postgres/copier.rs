@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use cli::Error;
 use database::load::{CopyIn, Session, Target};
+use kafka_options::rejects::SinkRejects;
 use message::change::{Decoder, PlainRowGuard};
 use ndjson::Line;
 use process::StopSignal;
 use records::RowError;
 use row_options::InvalidRow;
-use sink_rejects::SinkRejects;
 
 use super::columns::{ColumnChange, Follower, apply_changes};
 use super::loader::{LoadIdentity, Loader, with_db_context};

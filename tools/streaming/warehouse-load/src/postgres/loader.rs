@@ -3,11 +3,11 @@
 use change_merge::KeyError;
 use cli::{Answer, BatchId, Context, Error, RejectArgs};
 use database::load::{Session, Target, quote_literal};
+use kafka_options::rejects::SinkRejects;
 use lake::{Commit, Lake};
 use ndjson::Line;
 use process::StopSignal;
 use records::RowError;
-use sink_rejects::SinkRejects;
 use streaming_records::{Load, LoadPlan};
 
 use super::changes::ChangeDatabase;

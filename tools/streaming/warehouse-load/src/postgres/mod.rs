@@ -21,9 +21,9 @@ use std::sync::Arc;
 use cli::{Answer, BatchId, Context, Error, Input, Out};
 use database::load::{Session, Target};
 use database::{Url, WaitPolicy};
+use kafka_options::rejects::SinkRejects;
 use process::StopSignal;
 use row_options::{RowInputArgs, Rows};
-use sink_rejects::SinkRejects;
 use streaming_records::{Load, SourceColumns};
 
 use self::columns::{Extent, Follower};

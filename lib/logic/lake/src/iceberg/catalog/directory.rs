@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use iceberg_spec::{TableMetadata, Update};
+use crate::iceberg_spec::{TableMetadata, Update};
 
 use super::{Backend, Version, encode_metadata, parse_metadata};
 use crate::iceberg::file_io::{FileIo, normalize};

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
+use crate::iceberg_spec::{Field, TableMetadata, Update};
 use aws::ApiError;
 use fault::{FailureReason, Fault};
-use iceberg_spec::{Field, TableMetadata, Update};
 use serde_json::{Value, json};
 
 use super::{Backend, Version, encode_metadata, parse_metadata};

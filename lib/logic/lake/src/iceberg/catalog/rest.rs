@@ -7,10 +7,10 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::iceberg_spec::{TableMetadata, Update};
 use aws::CredentialsProvider;
 use fault::{FailureReason, Fault, FaultKind};
 use http_client::percent_encode;
-use iceberg_spec::{TableMetadata, Update};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

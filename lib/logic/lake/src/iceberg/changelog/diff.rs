@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use iceberg_spec::{Content, DataFile, ManifestEntry, ManifestFile, Snapshot};
+use crate::iceberg_spec::{Content, DataFile, ManifestEntry, ManifestFile, Snapshot};
 
 use crate::iceberg::deletes::DeleteIndex;
 use crate::iceberg::table::LiveFiles;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use iceberg_spec::Field;
+use crate::iceberg_spec::Field;
 
 use super::Changelog;
 use super::diff::{FileRows, Selection};

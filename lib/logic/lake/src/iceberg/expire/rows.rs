@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use iceberg_spec::{Literal, ManifestEntry, PartitionField, PartitionSpec, Transform, Type, Update};
+use crate::iceberg_spec::{Literal, ManifestEntry, PartitionField, PartitionSpec, Transform, Type, Update};
 
 use crate::iceberg::commit::Transaction;
 use crate::iceberg::deletes::DeleteIndex;

@@ -2,7 +2,7 @@
 //!
 //! Its declared type may be wrong, since a step between the source and the lake may cast or mask the values.
 
-use iceberg_spec::DataFile;
+use crate::iceberg_spec::DataFile;
 
 use super::TableWriter;
 use crate::SourceTypes;

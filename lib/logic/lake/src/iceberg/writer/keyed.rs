@@ -5,8 +5,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::iceberg_spec::{Field, Literal};
 use foldhash::{HashMap, HashMapExt};
-use iceberg_spec::{Field, Literal};
 use ndjson::Value;
 
 use super::TableWriter;

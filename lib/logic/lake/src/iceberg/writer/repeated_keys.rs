@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher;
 
-use iceberg_spec::{ManifestEntry, Status};
+use crate::iceberg_spec::{ManifestEntry, Status};
 
 use super::{MAX_CHANGE_BYTES, TableWriter};
 use crate::InvalidRow;

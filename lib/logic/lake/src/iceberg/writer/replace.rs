@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use iceberg_spec::{Field, Type};
+use crate::iceberg_spec::{Field, Type};
 
 use super::{KEY_PROPERTY, KeyFilter, TableWriter, cells_of};
 use crate::iceberg::layout::{Layout, column_type};

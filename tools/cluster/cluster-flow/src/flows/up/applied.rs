@@ -6,8 +6,8 @@ use std::path::Path;
 
 use cli::Context;
 use cluster_records::{AppliedChange, AppliedDocument, ChangeSummary};
-use host_records::ChangeClass;
 use platform::{KeyChange, Platform, SafeDefault, plain_key};
+use records::ChangeClass;
 use serde_json::Value;
 
 use super::parts::Selection;

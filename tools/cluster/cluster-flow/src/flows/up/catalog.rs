@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use cluster_records::volumes::OPT_OUT;
 use data_encoding::BASE64;
+use pki::x509::{Bundle, PrivateKey};
 use platform::{
     Addon, Failover, ISSUER, Listener, Login, METALLB_POOL, Platform, PodSecurity, Role, host_and_port,
 };
 use serde_json::{Map, Value, json};
-use x509::{Bundle, PrivateKey};
 
 use super::sections::{read_ca, read_login_files, read_private_key};
 use super::tls::{self, Identity};

@@ -2,8 +2,8 @@
 //!
 //! Such a node goes on running, cut off by the others' firewalls. Such a balancer claims the virtual address.
 
-use host_records::HostEntry;
 use platform::Role;
+use records::HostEntry;
 
 use super::Up;
 use super::impossible::get;

@@ -5,8 +5,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use host_records::ChangeClass;
 use platform::{Addon, KeyChange, Role};
+use records::ChangeClass;
 use records::{Severity, Status};
 use serde_json::{Value, json};
 

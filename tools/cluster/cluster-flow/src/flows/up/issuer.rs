@@ -2,9 +2,9 @@
 
 use cli::Error;
 use data_encoding::BASE64;
+use pki::x509::Chain;
 use platform::{Addon, Platform};
 use serde_json::{Value, json};
-use x509::Chain;
 
 use super::catalog::{WAIT_FOR, merge, secret};
 use super::sections::{read_ca, read_private_key};

@@ -67,7 +67,7 @@ pub(super) fn pin_kafka(run: &mut Run, up: &Up, addons: &mut [Addon]) -> Outcome
 /// Refuses a larger `storage` whose class cannot grow a volume. The operators would only warn, and stay ready.
 pub(super) fn check_growth(run: &mut Run, changes: &[KeyChange]) -> Outcome {
     let grown = changes.iter().filter(|change| change.key.ends_with(".storage"));
-    for change in grown.filter(|change| change.class != host_records::ChangeClass::Impossible) {
+    for change in grown.filter(|change| change.class != records::ChangeClass::Impossible) {
         let addon = change.item_of("addons").and_then(|name| run.platform().built_in_addon(name));
         let name = addon.and_then(|addon| addon.values.get("storage_class")).cloned();
         let Some(classes) = get_json(run, &["get", "storageclasses"])? else { continue };

@@ -20,8 +20,8 @@ pub(super) fn read_login_files(login: &platform::Login) -> cli::Result<[String; 
     Ok([secret.transpose()?.unwrap_or_default(), ca.transpose()?.unwrap_or_default()])
 }
 
-pub(super) fn read_ca(path: &str) -> cli::Result<x509::Bundle> {
-    let bundle = x509::Bundle::read(path.as_ref()).context("reading")?;
+pub(super) fn read_ca(path: &str) -> cli::Result<pki::x509::Bundle> {
+    let bundle = pki::x509::Bundle::read(path.as_ref()).context("reading")?;
     for omission in bundle.omissions() {
         cli::warn_once(format!("{path}: {omission}"), "keep only the CA's certificates in this file");
     }
@@ -29,9 +29,9 @@ pub(super) fn read_ca(path: &str) -> cli::Result<x509::Bundle> {
 }
 
 /// Reads the private key at a location. `name` is the document's key that has it.
-pub(super) fn read_private_key(reference: &str, name: &str) -> cli::Result<x509::PrivateKey> {
+pub(super) fn read_private_key(reference: &str, name: &str) -> cli::Result<pki::x509::PrivateKey> {
     let reference = parse_reference(reference)?;
-    let key = x509::PrivateKey::parse(&cli::read_secret_bytes(&reference)?);
+    let key = pki::x509::PrivateKey::parse(&cli::read_secret_bytes(&reference)?);
     match &reference {
         SecretRef::File(path) => {
             key.map_err(|error| error.in_file(path.as_ref())).context(format!("reading {name}"))

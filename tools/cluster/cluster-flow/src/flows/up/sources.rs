@@ -69,7 +69,9 @@ pub(super) struct Download {
 /// Fails if the file of a signing key has a private key. repo-setup checks the rest, but only on the hosts.
 fn refuse_private_key(path: &str) -> cli::Result<()> {
     let content = std::fs::read(path).unwrap_or_default();
-    if x509::has_private_key(&content) || matches!(openpgp::parse(&content), Err(openpgp::Error::SecretKey)) {
+    if pki::x509::has_private_key(&content)
+        || matches!(pki::openpgp::parse(&content), Err(pki::openpgp::Error::SecretKey))
+    {
         return Err(cli::Error::invalid(
             format!("reading {path}"),
             "it has a private key, which hosts must not get",

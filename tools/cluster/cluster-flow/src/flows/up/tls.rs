@@ -3,9 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use cli::{Context, Error};
+use pki::x509::{Bundle, Chain, PrivateKey};
 use platform::{Platform, Tls};
 use serde_json::{Value, json};
-use x509::{Bundle, Chain, PrivateKey};
 
 use super::catalog::{check_danger, secret};
 use super::failover::{add_defaults, append, has_argument};
@@ -26,7 +26,7 @@ impl Identity {
         let path = &tls.cert_file;
         let bundle = Bundle::read(path.as_ref()).context("reading tls.cert_file")?;
         if bundle.damaged_count > 0 {
-            return Err(x509::Error::DamagedCertificate.in_file(path.as_ref()))
+            return Err(pki::x509::Error::DamagedCertificate.in_file(path.as_ref()))
                 .context("reading tls.cert_file");
         }
         let key = read_private_key(&tls.key, "tls.key")?;

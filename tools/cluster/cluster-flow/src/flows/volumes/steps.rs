@@ -20,7 +20,7 @@ pub(in crate::flows) struct Keys {
 impl Keys {
     pub(in crate::flows) fn fetch(run: &mut Run, identity: &str) -> Outcome<Self> {
         if run.system.find("backup-store").is_none() {
-            let hint = platform_records::install_hint("backup");
+            let hint = cluster_records::install_hint("backup");
             return run.refuse(2, format!("not in the PATH: backup-store; {hint}"));
         }
 
@@ -91,8 +91,8 @@ pub(in crate::flows) fn is_node_of(run: &Run, host: &Host, node: &str) -> bool {
 
 /// Returns the command that restores all lost claims.
 pub(in crate::flows) fn restore_lost(run: &Run, identity: Option<&str>) -> NextStep {
-    let identity = quoting::shell_word(identity.unwrap_or("backup.key"));
-    let document = quoting::shell_word(&run.document.path);
+    let identity = values::quoting::shell_word(identity.unwrap_or("backup.key"));
+    let document = values::quoting::shell_word(&run.document.path);
     NextStep {
         on: "this machine".to_owned(),
         command: format!("cluster-restore-volume apply --lost --identity {identity} {document}"),

@@ -8,8 +8,8 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Input, Out, Result};
+use cluster_records::ProbeResult;
 use platform::{Platform, Role};
-use platform_records::ProbeResult;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

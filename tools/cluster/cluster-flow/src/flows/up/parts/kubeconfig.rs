@@ -95,7 +95,7 @@ impl Part<Up> for Kubeconfig {
         }
         if let Some(content) = fetch_if_changed(run, hosts, path)? {
             run.save_file(Some("localhost"), "localhost", path, Some(content.as_bytes()))?;
-            let path = quoting::shell_word(&path.to_string_lossy());
+            let path = values::quoting::shell_word(&path.to_string_lossy());
             run.report.closing_line = Some(format!("use the cluster with: export KUBECONFIG={path}"));
         }
         Ok(())

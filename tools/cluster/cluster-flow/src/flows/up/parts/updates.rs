@@ -56,7 +56,7 @@ impl Part<Up> for Updates {
 fn read_public_keys(path: &str, image: &str) -> cli::Result<String> {
     let context = format!("reading the public key {path}");
     let content = files::read(path.as_ref(), MAX_KEY_FILE_BYTES).context(&context)?;
-    let mut keys = trusted_keys::parse(&content).context(&context)?;
+    let mut keys = pki::trusted_keys::parse(&content).context(&context)?;
     keys.retain(|trusted| trusted.is_trusted_for(image));
     if keys.is_empty() {
         return Err(cli::Error::invalid(context, format!("no key is trusted for {image}")));

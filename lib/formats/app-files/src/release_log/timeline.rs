@@ -1,0 +1,305 @@
+//! Joins what an environment has run with what its log withdraws.
+
+use std::collections::HashSet;
+
+use crate::release_log::{Action, Event, Log, Release};
+
+/// A release that the environment has run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Deployment {
+    /// The release.
+    pub release: Release,
+    /// The time at which it was put into effect, if it is known.
+    pub time: Option<String>,
+    /// The commit that put it into effect, if it is known.
+    pub commit: Option<String>,
+}
+
+/// A version or a build that must not be deployed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Withdrawal {
+    /// The tag alone for all builds of a version, or else one build.
+    pub name: Release,
+    /// The digests that are withdrawn with it, under any tag.
+    pub digests: Vec<String>,
+}
+
+impl Withdrawal {
+    /// Whether it withdraws this release.
+    pub fn covers(&self, release: &Release) -> bool {
+        self.covers_tag_of(release)
+            || release.digest.as_ref().is_some_and(|digest| self.digests.contains(digest))
+    }
+
+    /// Whether it withdraws all builds of this release's tag.
+    pub fn covers_tag_of(&self, release: &Release) -> bool {
+        self.name.digest.is_none() && self.name.tag == release.tag
+    }
+
+    /// Whether a person who gives this tag or digest means it.
+    pub fn is_meant_by(&self, name: &Release) -> bool {
+        self.covers(name) || self.name.is_named(name)
+    }
+}
+
+/// A move back to an earlier release.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Return {
+    /// The position of the deployment that moved back.
+    pub index: usize,
+    /// The names of the later releases, which it withdraws.
+    pub left: Vec<Release>,
+}
+
+/// The releases of one image in one environment.
+#[derive(Clone, Debug)]
+pub struct Timeline {
+    image: String,
+    /// The log's events, and after them those of [`Self::record`].
+    events: Vec<Event>,
+    logged_count: usize,
+    ran: Vec<Deployment>,
+    moving_tags: HashSet<Option<String>>,
+    withdrawals: Vec<Withdrawal>,
+}
+
+impl Timeline {
+    /// Takes the withdrawals from a log. `ran` has the deployments, the oldest first.
+    pub fn new(image: &str, log: &Log, ran: Vec<Deployment>) -> Self {
+        let events = log.events_of_repository(image);
+        let followed = events.iter().filter(|event| event.action == Action::Followed);
+        let mut timeline = Self {
+            image: image.to_owned(),
+            moving_tags: followed.map(|event| event.release.tag.clone()).collect(),
+            logged_count: events.len(),
+            events: events.clone(),
+            ran,
+            withdrawals: Vec::new(),
+        };
+        for event in &events {
+            timeline.apply(event.action, &event.release);
+        }
+        timeline
+    }
+
+    /// Returns the deployments, the running one last.
+    pub fn ran(&self) -> &[Deployment] {
+        &self.ran
+    }
+
+    /// Returns the events that the log lacks.
+    pub fn new_events(&self) -> &[Event] {
+        &self.events[self.logged_count..]
+    }
+
+    /// Whether any event names this release.
+    pub fn mentions(&self, release: &Release) -> bool {
+        self.events.iter().any(|event| event.release == *release)
+    }
+
+    /// Returns the withdrawals that are in force.
+    pub fn withdrawals(&self) -> &[Withdrawal] {
+        &self.withdrawals
+    }
+
+    /// Returns the withdrawal that covers a release.
+    pub fn withdrawal_of(&self, release: &Release) -> Option<&Withdrawal> {
+        self.withdrawals.iter().find(|withdrawal| withdrawal.covers(release))
+    }
+
+    /// Whether the release's tag moves from one version to the next, as `stable` does.
+    pub fn has_moving_tag(&self, release: &Release) -> bool {
+        !release.has_version_tag() || self.moving_tags.contains(&release.tag)
+    }
+
+    /// Adds an event, unless it withdraws what is withdrawn.
+    pub fn record(&mut self, action: Action, release: &Release, time: Option<&str>) {
+        if self.apply(action, release) {
+            self.events.push(Event {
+                time: time.map(str::to_owned),
+                action,
+                image: self.image.clone(),
+                release: release.clone(),
+            });
+        }
+    }
+
+    /// Records a withdrawal that was made when the log was `earlier`, unless a person has allowed the release since.
+    pub fn recover(&mut self, name: &Release, earlier: &Log, time: Option<&str>) {
+        let (withdrawal, earlier) = (self.withdrawal_for(name), earlier.events_of_repository(&self.image));
+        let lifts = |event: &Event| {
+            event.action == Action::Allowed && withdrawal.covers(&event.release) && !earlier.contains(event)
+        };
+        if !self.events.iter().any(lifts) {
+            self.record(Action::Withdrawn, name, time);
+        }
+    }
+
+    /// Returns each move back to an earlier release among the deployments.
+    pub fn returns(&self) -> Vec<Return> {
+        self.replay(None).1
+    }
+
+    /// Returns the names of the releases that a move to this one withdraws.
+    pub fn left_by(&self, release: &Release) -> Vec<Release> {
+        let last = self.replay(Some(release)).1.pop();
+        last.filter(|last| last.index == self.ran.len()).map_or_default(|last| last.left)
+    }
+
+    /// Returns the releases to roll back to, the latest first: all other builds, or only those of other versions.
+    pub fn earlier(&self, includes_same_version: bool) -> Vec<&Release> {
+        // A release that was left by a return lies ahead, even once it is allowed.
+        let mut releases = self.replay(None).0.into_iter().rev();
+        let Some(running) = releases.next() else { return Vec::new() };
+        let mut left_builds = vec![running];
+        if !includes_same_version && !self.has_moving_tag(running) {
+            left_builds.extend(releases.clone().filter(|other| other.tag == running.tag));
+        }
+
+        // Another tag may name the same image.
+        let is_left = |other: &Release| {
+            left_builds
+                .iter()
+                .any(|left| *left == other || left.digest.is_some() && left.digest == other.digest)
+        };
+        releases.filter(|other| !is_left(other) && self.withdrawal_of(other).is_none()).collect()
+    }
+
+    /// Follows the deployments and a `next` one. Returns the releases that no return has left, and the returns.
+    fn replay<'a>(&'a self, next: Option<&'a Release>) -> (Vec<&'a Release>, Vec<Return>) {
+        let releases = self.ran.iter().map(|deployment| &deployment.release).chain(next);
+        let mut standing: Vec<&Release> = Vec::new();
+        let mut tags = HashSet::new();
+        let mut returns = Vec::new();
+        for (index, release) in releases.enumerate() {
+            let is_known_tag = !tags.insert(&release.tag);
+            let position = is_known_tag.then(|| standing.iter().rposition(|other| other.is_same(release)));
+            let Some(position) = position.flatten() else {
+                standing.push(release);
+                continue;
+            };
+
+            let later = standing.split_off(position + 1);
+            if release.digest.is_some() {
+                standing[position] = release;
+            }
+            // A whole version goes, unless its tag moves or an earlier build of it stays.
+            let to_name = |left: &Release| {
+                let is_one_build =
+                    self.has_moving_tag(left) || standing.iter().any(|kept| kept.tag == left.tag);
+                if is_one_build { left.clone() } else { Release { tag: left.tag.clone(), digest: None } }
+            };
+            returns.push(Return { index, left: later.into_iter().map(to_name).collect() });
+        }
+        (standing, returns)
+    }
+
+    /// Returns false if the event changes nothing. Only `Allowed` ends a withdrawal.
+    fn apply(&mut self, action: Action, release: &Release) -> bool {
+        match action {
+            Action::Withdrawn if self.withdrawals.iter().any(|other| other.name == *release) => return false,
+            Action::Withdrawn => self.withdrawals.push(self.withdrawal_for(release)),
+            Action::Allowed => self.withdrawals.retain(|withdrawal| !withdrawal.covers(release)),
+            _ => {}
+        }
+        true
+    }
+
+    /// An image that an earlier version has too is not withdrawn by its digest.
+    fn withdrawal_for(&self, name: &Release) -> Withdrawal {
+        let ran = self.ran.iter().map(|deployment| &deployment.release);
+        let known = ran.chain(self.events.iter().map(|event| &event.release));
+        let is_of_earlier_version = |digest: &String| {
+            let first = known.clone().find(|other| other.digest.as_ref() == Some(digest));
+            first.is_some_and(|first| first.tag != name.tag)
+        };
+
+        let builds = known.clone().filter(|other| other.is_named(name));
+        let mut digests: Vec<_> = builds.filter_map(|build| build.digest.clone()).collect();
+        digests.retain(|digest| !is_of_earlier_version(digest));
+        digests.extend(name.digest.clone());
+        Withdrawal { name: name.clone(), digests }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IMAGE: &str = "r.lan/a";
+
+    fn release(text: &str) -> Release {
+        let (tag, digest) = text.split_once('@').map_or((text, None), |(tag, digest)| (tag, Some(digest)));
+        Release { tag: Some(tag.to_owned()), digest: digest.map(|digest| format!("sha256:{digest}")) }
+    }
+
+    fn log(lines: &[&str]) -> Log {
+        let lines =
+            lines.iter().enumerate().map(|(second, line)| format!("2026-01-01T00:00:{second:02}Z {line}\n"));
+        Log::parse(&lines.collect::<String>()).unwrap()
+    }
+
+    fn timeline(ran: &str, lines: &[&str]) -> Timeline {
+        let ran = ran.split(' ').map(|name| Deployment { release: release(name), time: None, commit: None });
+        Timeline::new(IMAGE, &log(lines), ran.collect())
+    }
+
+    fn is_withdrawn(timeline: &Timeline, name: &str) -> bool {
+        timeline.withdrawal_of(&release(name)).is_some()
+    }
+
+    #[test]
+    fn a_withdrawn_version_covers_every_build_and_alias() {
+        let timeline = timeline("1@a 2@b 2@c 1@a", &["withdrawn r.lan/a:2"]);
+        assert!(["2@b", "2@c", "2@f", "2", "3@b"].iter().all(|name| is_withdrawn(&timeline, name)));
+        assert!(!is_withdrawn(&timeline, "3@d") && !is_withdrawn(&timeline, "1@e"));
+    }
+
+    #[test]
+    fn a_return_leaves_a_version_or_one_build() {
+        assert_eq!(timeline("1@a 2@b 3@c", &[]).left_by(&release("1@a")), [release("2"), release("3")]);
+        assert_eq!(timeline("1@a 2@b 2@c", &[]).left_by(&release("2@b")), [release("2@c")]);
+        assert_eq!(timeline("stable@a stable@b", &[]).left_by(&release("stable@a")), [release("stable@b")]);
+        assert_eq!(timeline("1@a 2@b", &[]).left_by(&release("3@c")), []);
+        assert_eq!(timeline("1@a 2@b 1@a", &[]).returns(), [Return { index: 2, left: vec![release("2")] }]);
+    }
+
+    #[test]
+    fn only_allow_ends_a_withdrawal() {
+        for (action, is_in_force) in [("set", true), ("found", true), ("released", true), ("allowed", false)]
+        {
+            let timeline = timeline("1@a 2@b", &["withdrawn r.lan/a:2", &format!("{action} r.lan/a:2")]);
+            assert_eq!(is_withdrawn(&timeline, "2@b"), is_in_force, "{action}");
+        }
+    }
+
+    #[test]
+    fn a_withdrawal_outlasts_a_new_registry() {
+        let timeline = timeline("1@a", &["withdrawn old.lan:5000/a:2", "withdrawn r.lan/b:3"]);
+        assert!(is_withdrawn(&timeline, "2@b") && !is_withdrawn(&timeline, "3@c"));
+    }
+
+    #[test]
+    fn a_lost_withdrawal_is_recovered_unless_it_was_allowed_later() {
+        let allowed = ["allowed r.lan/a:2"];
+        for (earlier, is_recovered) in [(&allowed[..], true), (&[], false)] {
+            let mut timeline = timeline("1@a 2@b 1@a", &allowed);
+            timeline.recover(&release("2"), &log(earlier), None);
+            assert_eq!(is_withdrawn(&timeline, "2@b"), is_recovered);
+        }
+    }
+
+    #[test]
+    fn a_rollback_never_goes_forward_to_an_allowed_release() {
+        let timeline = timeline("1@a 2@b 3@c 2@b", &["withdrawn r.lan/a:3", "allowed r.lan/a:3"]);
+        assert_eq!(timeline.earlier(false), [&release("1@a")]);
+    }
+
+    #[test]
+    fn earlier_releases_have_run_and_are_not_withdrawn() {
+        let timeline =
+            timeline("1@a 2@b 2.9@c 3@c 3@d", &["withdrawn r.lan/a:2", "released r.lan/a:2.5@sha256:e"]);
+        assert_eq!(timeline.earlier(false), [&release("1@a")]);
+        assert_eq!(timeline.earlier(true), [&release("3@c"), &release("2.9@c"), &release("1@a")]);
+    }
+}

@@ -1,3 +1,0 @@
-//! Tests of the public API, compiled into the same binary as the unit tests.
-
-mod vex;

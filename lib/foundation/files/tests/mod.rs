@@ -1,0 +1,3 @@
+//! Tests of the public API, compiled into the same program as the unit tests.
+
+mod formats;
