@@ -80,7 +80,8 @@ impl Kind {
         };
         let others = read(format!("tests/keys/other-{}-keys.yaml", self.name));
         assert_eq!((self.problems)(&others), []);
-        let (mut group, mut documents) = (example.clone(), vec![example.clone()]);
+        let mut group = example.clone();
+        let mut documents = vec![example.clone()];
         documents.extend(read_yaml(&others));
         for line in tables.lines().filter(|line| !line.starts_with(['#', '-'])) {
             if line.starts_with("$ ") {
@@ -120,7 +121,8 @@ impl Kind {
 
     fn follow_advice(&self) {
         let slips: Vec<Value> = serde_json::from_str(SLIPS).expect("a list");
-        let (mut count, mut failures) = (0, Vec::new());
+        let mut count = 0;
+        let mut failures = Vec::new();
         for (path, (document, pointer)) in self.keys() {
             let own = slips_of(document.pointer(&pointer).expect(&path));
             for slip in own.iter().chain(&slips) {
@@ -144,7 +146,8 @@ impl Kind {
 
     /// Puts each example that a message can show into a valid document.
     fn try_examples(&self, examples: &'static str) {
-        let (keys, mut failures) = (self.keys(), Vec::new());
+        let keys = self.keys();
+        let mut failures = Vec::new();
         for line in examples.lines() {
             let kind = yaml::DocumentKind { key: "", file_name: "", examples: line };
             let found = keys
@@ -213,7 +216,7 @@ fn advised_text(problem: &Problem) -> Option<&str> {
     let text = hint.strip_prefix("write ")?;
     let has_placeholder = ["NAME", "NEW", "PORT"].iter().any(|word| text.contains(word));
     let is_prose = text.contains(' ') && !text.starts_with(['[', '{', '"']) && !text.ends_with([']', '}']);
-    (!has_placeholder && !is_prose).then_some(text)
+    if !has_placeholder && !is_prose { Some(text) } else { None }
 }
 
 #[test]

@@ -74,8 +74,7 @@ fn prompts(block: &str) -> impl Iterator<Item = &str> {
 /// Returns the console blocks of a Markdown text or of a source file's header.
 fn console_blocks(text: &str) -> Vec<String> {
     let mut blocks = Vec::new();
-    let mut lines =
-        text.lines().map(|line| line.strip_prefix("//!").map_or(line, |l| l.strip_prefix(' ').unwrap_or(l)));
+    let mut lines = text.lines().map(|line| line.strip_prefix("//!").map_or(line, |l| l.trim_prefix(' ')));
     while let Some(line) = lines.next() {
         if line == "```console" {
             blocks.push(lines.by_ref().take_while(|line| *line != "```").map(|l| format!("{l}\n")).collect());

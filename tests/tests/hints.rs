@@ -37,7 +37,8 @@ fn sources(directory: &Path) -> Vec<String> {
 fn recommendations(text: &str, name: &str) -> Vec<Vec<String>> {
     let mut found = Vec::new();
     for (start, _) in text.match_indices(&format!("{name} ")) {
-        let (before, rest) = (&text[..start], &text[start + name.len()..]);
+        let before = &text[..start];
+        let rest = &text[start + name.len()..];
         let is_quoted = before.ends_with('`');
         let rest = rest.split(['`', '"', '\n', '|', ';', '<', '>', '\\', '…']).next().unwrap_or_default();
         let mut words = Vec::new();
@@ -74,8 +75,11 @@ fn refusal(program: &Path, args: &[String]) -> Option<String> {
     let value = message.split_once("invalid value '").and_then(|(_, rest)| rest.split('\'').next());
     let is_literal =
         |value: &str| value.starts_with(char::is_lowercase) && message.contains("possible values");
-    (value.is_some_and(is_literal) || REFUSALS.iter().any(|text| message.contains(text)))
-        .then(|| format!("{}: {message}", args.join(" ")))
+    if value.is_some_and(is_literal) || REFUSALS.iter().any(|text| message.contains(text)) {
+        Some(format!("{}: {message}", args.join(" ")))
+    } else {
+        None
+    }
 }
 
 fn programs() -> Vec<(String, PathBuf)> {
@@ -87,7 +91,8 @@ fn programs() -> Vec<(String, PathBuf)> {
 #[test]
 fn recommended_command_lines_are_accepted() {
     let texts = ["lib", "tools", "scripts"].map(|name| sources(&common::root().join(name))).concat();
-    let (mut count, mut refusals) = (0, BTreeSet::new());
+    let mut count = 0;
+    let mut refusals = BTreeSet::new();
     // `retry` is also an ordinary word, and `bareplane` starts other commands.
     for (name, program) in programs().iter().filter(|(name, _)| name != "retry") {
         let lines: BTreeSet<_> = texts.iter().flat_map(|text| recommendations(text, name)).collect();

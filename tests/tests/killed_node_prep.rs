@@ -92,8 +92,8 @@ fn node_prep(tree: &Path, subcommand: &str, kill: Option<(&str, usize)>) -> Exit
     let mut command = match kill {
         Some((call, number)) => {
             let mut command = Command::new("strace");
-            let (trace, inject) =
-                (format!("trace={call}"), format!("inject={call}:signal=KILL:when={number}"));
+            let trace = format!("trace={call}");
+            let inject = format!("inject={call}:signal=KILL:when={number}");
             command.args(["-f", "-qqq", "-e", &trace, "-e", &inject, "-o", "/dev/null"]);
             command.arg(common::binary("node-prep"));
             command

@@ -90,7 +90,8 @@ fn apt_trusts_the_key_and_pins_the_platform_version() {
     if !has_apt_and_gpg() {
         return;
     }
-    let (mirror, keys) = (Mirror::new(), Keyring::new());
+    let mirror = Mirror::new();
+    let keys = Keyring::new();
     let valid_key = keys.generate("good@example.org", "20250101T000000", "never");
     mirror.sign(&keys, "good@example.org");
     let tree = DebianTree::new();
@@ -108,7 +109,8 @@ fn apt_rejects_the_keys_that_check_reports() {
     if !has_apt_and_gpg() {
         return;
     }
-    let (mirror, keys) = (Mirror::new(), Keyring::new());
+    let mirror = Mirror::new();
+    let keys = Keyring::new();
     let expired_key = keys.generate("expired@example.org", "20221102T000000", "2024-11-02");
     let unarmored_key = keys.generate("other@example.org", "20250101T000000", "never");
     let stanza = format!(
@@ -275,8 +277,8 @@ impl Mirror {
     }
 
     fn sign(&self, keys: &Keyring, signer: &str) {
-        let (release, in_release) =
-            (self.repository_dir().join("Release"), self.repository_dir().join("InRelease"));
+        let release = self.repository_dir().join("Release");
+        let in_release = self.repository_dir().join("InRelease");
         // Sign at a faked time at which the signer's key is valid.
         let time = if signer.starts_with("expired") { "20231001T000000" } else { "20260101T000000" };
         let paths = [in_release.display().to_string(), release.display().to_string()];

@@ -79,7 +79,8 @@ fn set_changes_only_the_intended_lines_and_is_idempotent() {
         let copy = WorkingCopy::new(&manifest);
         WorkingCopy::run_set(&copy.original_path, &copy.edited_path);
         let read_file = |path: &Path| std::fs::read_to_string(path).expect("the file exists");
-        let (original_text, edited_text) = (read_file(&copy.original_path), read_file(&copy.edited_path));
+        let original_text = read_file(&copy.original_path);
+        let edited_text = read_file(&copy.edited_path);
         let old_lines: BTreeSet<_> = original_text.lines().collect();
         let new_lines: BTreeSet<_> = edited_text.lines().collect();
         let expected_fragments = [
@@ -137,7 +138,8 @@ struct WorkingCopy {
 impl WorkingCopy {
     fn new(manifest: &Path) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
-        let (before, after) = (dir.path().join("before"), dir.path().join("after"));
+        let before = dir.path().join("before");
+        let after = dir.path().join("after");
         std::fs::copy(manifest, &before).expect("the manifest is copied");
         Self { _dir: dir, original_path: before, edited_path: after }
     }

@@ -16,7 +16,8 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Vec<String>> {
     for tool in workspace.tools() {
         let own_tree = if tool.is_default { None } else { Some(cargo_tree(&["--package", &tool.name])?) };
         let count = third_party_count(own_tree.as_ref().unwrap_or(&default_tree), &tool.name);
-        let (name, suggested) = (&tool.name, (count + 3).next_multiple_of(5));
+        let name = &tool.name;
+        let suggested = (count + 3).next_multiple_of(5);
         if count > tool.max_packages {
             violations.push(format!(
                 "{name}: compiles {count} third-party packages, over its budget; remove a dependency \
@@ -54,7 +55,8 @@ fn cargo_tree(selection: &[&str]) -> Result<String> {
 /// `DEPTH NAME VERSION [(PATH)]`, and ends with `(*)` if the package's dependencies are listed elsewhere.
 fn third_party_count(tree: &str, name: &str) -> usize {
     let mut dependencies: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let (mut ancestors, mut pending) = (Vec::<&str>::new(), Vec::new());
+    let mut ancestors = Vec::<&str>::new();
+    let mut pending = Vec::new();
     for (depth, package) in tree.lines().filter_map(|line| line.trim_end_matches(" (*)").split_once(' ')) {
         ancestors.truncate(depth.parse().unwrap_or_default());
         match ancestors.last() {

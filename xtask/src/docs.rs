@@ -35,7 +35,8 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
     let topics = TOPIC_PAGES.iter().map(|(page, name)| ((*page).to_owned(), format!("{name}.md")));
     let commands =
         workspace.tools().map(|tool| (format!("{}.1", tool.name), format!("commands/{}.md", tool.name)));
-    let (flows, tasks) = (read(workspace, "scripts/flows")?, read(workspace, TASKS)?);
+    let flows = read(workspace, "scripts/flows")?;
+    let tasks = read(workspace, TASKS)?;
     let flows: BTreeMap<_, _> = flows
         .lines()
         .filter(|line| !line.starts_with('#'))
@@ -90,7 +91,7 @@ fn read(workspace: &Workspace, path: &str) -> Result<String> {
 /// Renders the comment at the top of a flow. Its indented paragraphs keep their layout.
 fn render_flow(name: &str, summary: &str, script: &str) -> String {
     let lines = script.lines().skip(1).map_while(|line| line.strip_prefix('#'));
-    let header = lines.map(|line| line.strip_prefix(' ').unwrap_or(line)).collect::<Vec<_>>().join("\n");
+    let header = lines.map(|line| line.trim_prefix(' ')).collect::<Vec<_>>().join("\n");
     let mut markdown = format!("{}# {name}\n\n{summary}.\n", generated_notice(&format!("scripts/{name}")));
     for paragraph in header.split("\n\n") {
         let _ = if paragraph.lines().any(|line| line.starts_with("  ")) {

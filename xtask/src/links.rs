@@ -18,7 +18,7 @@ pub(crate) fn find_broken(root: &Path) -> Result<Vec<String>> {
             let markdown =
                 fs::read_to_string(&page).map_err(|error| format!("reading {}: {error}", page.display()))?;
             for target in link_targets(&markdown).into_iter().filter(|target| !is_valid_link(&page, target)) {
-                let page = page.strip_prefix(root).unwrap_or(&page);
+                let page = page.trim_prefix(root);
                 messages.push(format!("{}: broken link to {target}", page.display()));
             }
         }

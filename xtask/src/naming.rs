@@ -123,7 +123,9 @@ fn collect_properties(schema: &Value, names: &mut BTreeSet<String>) {
         Value::Object(map) => {
             let fields = map.get("properties").and_then(Value::as_object);
             names.extend(fields.into_iter().flat_map(|fields| fields.keys().cloned()));
-            map.values().for_each(|value| collect_properties(value, names));
+            for value in map.values() {
+                collect_properties(value, names);
+            }
         }
         Value::Array(list) => list.iter().for_each(|value| collect_properties(value, names)),
         _ => {}

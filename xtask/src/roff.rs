@@ -131,8 +131,10 @@ fn capitalize(text: &str) -> String {
 
 /// Rewrites `.B`, `.I` and `.BR` with font escapes; returns a text line unchanged.
 fn expand_font_macro(line: &str) -> Result<String> {
+    if !line.starts_with('.') {
+        return Ok(line.to_owned());
+    }
     match line.split_once(' ') {
-        _ if !line.starts_with('.') => Ok(line.to_owned()),
         Some((".B" | ".I", text)) => Ok(format!("\\fB{}\\fR", split_macro_arguments(text).join(" "))),
         Some((".BR", text)) => {
             let fonts = ["\\fB", "\\fR"].into_iter().cycle();
@@ -184,7 +186,9 @@ fn merge_spans(spans: Vec<Span>) -> Vec<Span> {
     for span in spans.into_iter().filter(|span| !span.text.is_empty()) {
         if span.is_code && matches!(&merged_spans[..], [.., code, gap] if code.is_code && gap.text == " ") {
             merged_spans.pop();
-            merged_spans.iter_mut().next_back().into_iter().for_each(|code| code.text.push(' '));
+            if let Some(code) = merged_spans.iter_mut().next_back() {
+                code.text.push(' ');
+            }
         }
         match merged_spans.last_mut() {
             Some(last) if last.is_code == span.is_code => last.text.push_str(&span.text),
@@ -228,7 +232,7 @@ mod tests {
 
     fn convert(source: &str) -> Result<String> {
         to_markdown(source, &|name, section| {
-            (name == "retry" && section == "1").then(|| "retry.md".to_owned())
+            if name == "retry" && section == "1" { Some("retry.md".to_owned()) } else { None }
         })
     }
 

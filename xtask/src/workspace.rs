@@ -78,7 +78,7 @@ impl Package {
 
     /// Returns the crate's layer, which is its directory in `lib/`. `None` for commands, tests and xtask.
     pub(crate) fn layer(&self) -> Option<&str> {
-        (self.top_level_dir() == "lib").then(|| self.area())
+        if self.top_level_dir() == "lib" { Some(self.area()) } else { None }
     }
 
     /// Returns the command that a library in `tools/AREA/COMMAND/lib` belongs to.

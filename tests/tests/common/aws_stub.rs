@@ -29,7 +29,8 @@ pub(crate) fn serve(file: &Path) -> String {
 
 fn handle_request(stream: TcpStream, recordings: &[Value]) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
-    let (mut target, mut content_length) = (String::new(), 0);
+    let mut target = String::new();
+    let mut content_length = 0;
     loop {
         let mut line = String::new();
         reader.read_line(&mut line)?;

@@ -52,6 +52,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     entries.sort();
     let mut catalog = String::new();
-    entries.iter().try_for_each(|entry| writeln!(catalog, "{entry}"))?;
+    for entry in &entries {
+        writeln!(catalog, "{entry}")?;
+    }
     Ok(fs::write(PathBuf::from(env::var("OUT_DIR")?).join("catalog"), catalog)?)
 }

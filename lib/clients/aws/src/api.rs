@@ -86,7 +86,8 @@ pub const EC2: Api = Api {
 impl Api {
     /// Returns the URL of the public AWS endpoint for a region.
     pub(crate) fn default_endpoint(&self, region: &str, variant: EndpointVariant) -> String {
-        let (partition, name) = (Partition::from_region(region), self.signing_name);
+        let partition = Partition::from_region(region);
+        let name = self.signing_name;
         // In GovCloud, the regular endpoints of most services are the FIPS ones.
         let is_always_fips = partition.name == "aws-us-gov"
             && !variant.is_dual_stack

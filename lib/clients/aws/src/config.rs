@@ -233,7 +233,8 @@ pub(crate) mod tests {
         let endpoint = |api, variables: &[(&str, &str)]| {
             load(variables, file, "").endpoint(api).map(|url| url.unwrap_or("AWS").to_owned())
         };
-        let (global, own) = (("AWS_ENDPOINT_URL", "global"), ("AWS_ENDPOINT_URL_REDSHIFT_DATA", "own"));
+        let global = ("AWS_ENDPOINT_URL", "global");
+        let own = ("AWS_ENDPOINT_URL_REDSHIFT_DATA", "own");
         assert_eq!(endpoint(S3, &[own]).unwrap(), "profile");
         assert_eq!(endpoint(REDSHIFT_DATA, &[]).unwrap(), "section");
         assert_eq!(endpoint(REDSHIFT_DATA, &[global]).unwrap(), "global");

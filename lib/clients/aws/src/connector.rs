@@ -76,7 +76,7 @@ impl Connector {
         let error_headers = ErrorHeaders::new(&incoming);
         let headers = RESPONSE_HEADERS.map(|name| Some((name, incoming.header(name)?.to_owned())));
         let body = incoming.bytes(MAX_RESPONSE_BYTES)?;
-        let failure = (!status.is_success()).then(|| error_headers.into_error(&body, false));
+        let failure = if status.is_success() { None } else { Some(error_headers.into_error(&body, false)) };
         let mut response = HttpResponse::new(status, body.into());
         for (name, value) in headers.into_iter().flatten() {
             let _ = response.headers_mut().try_insert(name, value);

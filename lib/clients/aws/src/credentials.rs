@@ -53,7 +53,8 @@ impl CredentialsProvider {
         timeout: Duration,
     ) -> Result<Self, FailureReason> {
         let source = Source::select(config)?;
-        let (region, http) = (region.unwrap_or("us-east-1").to_owned(), http.clone());
+        let region = region.unwrap_or("us-east-1").to_owned();
+        let http = http.clone();
         let load =
             move |config: &SharedConfig| Loader::new(config, &http, timeout)?.credentials(source, &region);
         let is_instance_role = source == Source::Instance;
@@ -84,7 +85,10 @@ impl CredentialsProvider {
     /// Returns the access key ID, unless the credentials are temporary.
     pub fn long_term_key_id(&self) -> Option<String> {
         let credentials = &self.state.lock().unwrap_or_else(PoisonError::into_inner).credentials;
-        credentials.session_token().is_none().then(|| credentials.access_key_id().to_owned())
+        if credentials.session_token().is_some() {
+            return None;
+        }
+        Some(credentials.access_key_id().to_owned())
     }
 
     /// Returns the credentials, after renewing them if they expire soon.
@@ -250,8 +254,8 @@ mod tests {
             (process.to_owned(), keys("shared"), "shared"),
             (format!("sso_session = only-a-token\n{}", keys("config")), String::new(), "config"),
         ] {
-            let (settings, credentials) =
-                (format!("[profile 'a b']\n{settings}"), format!("[a b]\n{credentials}"));
+            let settings = format!("[profile 'a b']\n{settings}");
+            let credentials = format!("[a b]\n{credentials}");
             let config = load(&[("AWS_PROFILE", "a b")], &settings, &credentials);
             let http = http_client::Options::default();
             let provider =

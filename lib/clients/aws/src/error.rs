@@ -137,7 +137,9 @@ impl ErrorHeaders {
             fields.entry("__type").or_insert_with(|| error_type.split(':').next().unwrap_or_default().into());
         }
         let mut error = ApiError::from_response(self.status, body, self.retry_after);
-        if let Some(proxy) = self.proxy.filter(|_| error.code.is_empty()) {
+        if error.code.is_empty()
+            && let Some(proxy) = self.proxy
+        {
             error.message = format!("through the proxy {proxy}");
         }
         error.detect_clock_skew(self.date, SystemTime::now(), has_session)
@@ -147,7 +149,9 @@ impl ErrorHeaders {
 impl ApiError {
     /// Creates the error for a missing or unreadable response.
     pub(crate) fn network(message: impl Into<String>) -> Self {
-        let (class, code, message) = (ErrorClass::Network, String::new(), message.into());
+        let class = ErrorClass::Network;
+        let code = String::new();
+        let message = message.into();
         Self { class, code, message, status: 0, retry_after: None, body: Box::default(), hint: None }
     }
 
@@ -158,13 +162,16 @@ impl ApiError {
         let message = body["message"].as_str().or_else(|| body["Message"].as_str());
         let message = message.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
         let message = message.chars().filter(|c| !c.is_control()).collect();
-        let class = match status {
-            _ if is_expired_code(&code) => ErrorClass::Expired,
-            _ if AUTH_ERROR_CODES.contains(&&*code) => ErrorClass::Auth,
-            _ if THROTTLING_ERROR_CODES.contains(&&*code) => ErrorClass::Throttled,
-            429 => ErrorClass::Throttled,
-            408 | 500.. => ErrorClass::Network,
-            _ => ErrorClass::Rejected,
+        let class = if is_expired_code(&code) {
+            ErrorClass::Expired
+        } else {
+            match status {
+                _ if AUTH_ERROR_CODES.contains(&&*code) => ErrorClass::Auth,
+                _ if THROTTLING_ERROR_CODES.contains(&&*code) => ErrorClass::Throttled,
+                429 => ErrorClass::Throttled,
+                408 | 500.. => ErrorClass::Network,
+                _ => ErrorClass::Rejected,
+            }
         };
         Self { class, code, message, status, retry_after, body: Box::new(body), hint: None }
     }
@@ -220,8 +227,10 @@ impl ApiError {
 impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { class, code, message, status, .. } = self;
+        if *status == 0 || *class == ErrorClass::ClockSkew {
+            return f.write_str(message);
+        }
         match class {
-            _ if *status == 0 || *class == ErrorClass::ClockSkew => f.write_str(message),
             ErrorClass::Auth | ErrorClass::Expired => write!(f, "auth: {code}: {message}"),
             _ if code.is_empty() && message.is_empty() => write!(f, "answered {status}"),
             _ if code.is_empty() => write!(f, "answered {status}: {message}"),

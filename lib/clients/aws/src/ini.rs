@@ -13,7 +13,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, Settings)>, String> {
     // The last setting and its indentation. A line that is indented further continues it.
     let mut open_setting: Option<(String, usize)> = None;
     for (line_number, line) in (1..).zip(text.lines()) {
-        let (content, indent) = (line.trim(), line.len() - line.trim_start().len());
+        let content = line.trim();
+        let indent = line.len() - line.trim_start().len();
         if content.is_empty() || content.starts_with(['#', ';']) {
             continue;
         }

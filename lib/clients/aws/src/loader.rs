@@ -101,7 +101,8 @@ impl<'a> Loader<'a> {
         region: &str,
         instance_provider: ImdsCredentialsProvider,
     ) -> provider::Result {
-        let (region, variant) = (Region::new(region.to_owned()), self.config.endpoint_variant());
+        let region = Region::new(region.to_owned());
+        let variant = self.config.endpoint_variant();
         let last_role = take_role_with_duration(&mut chain)?;
         let files =
             EnvConfigFiles::builder().with_contents(EnvConfigFileKind::Config, chain.render()).build();
@@ -179,7 +180,7 @@ impl<'a> Loader<'a> {
             let reason = FailureReason::new(code, failure.kind(), format!("{origin}: {failure}"));
             // The hint for an expired session would be wrong here: it is the pod's token that has expired.
             return FailureReason {
-                hint: failure.hint().filter(|_| failure.class != ErrorClass::Expired),
+                hint: if failure.class == ErrorClass::Expired { None } else { failure.hint() },
                 ..reason
             };
         }
@@ -232,7 +233,10 @@ fn take_role_with_duration(
 ) -> Result<Option<AssumeRoleProviderBuilder>, CredentialsError> {
     let Some(settings) = chain.profiles.get_mut(&chain.name) else { return Ok(None) };
     let has_source = settings.contains_key("source_profile") || settings.contains_key("credential_source");
-    let Some(seconds) = settings.get("duration_seconds").filter(|_| has_source) else { return Ok(None) };
+    if !has_source {
+        return Ok(None);
+    }
+    let Some(seconds) = settings.get("duration_seconds") else { return Ok(None) };
     let seconds: u16 = seconds
         .parse()
         .map_err(|_| CredentialsError::invalid_configuration("duration_seconds is not from 900 to 43200"))?;

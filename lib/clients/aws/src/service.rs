@@ -139,7 +139,8 @@ impl Service {
         };
         let request = request.sign(credentials, &self.options.region)?;
         let response = self.client.send(&request, Instant::now() + self.options.request_timeout)?;
-        let (status, error_headers) = (response.status(), ErrorHeaders::new(&response));
+        let status = response.status();
+        let error_headers = ErrorHeaders::new(&response);
         let response_bytes = response.bytes(MAX_RESPONSE_BYTES)?;
         if !(200..300).contains(&status) {
             return Err(error_headers.into_error(&response_bytes, credentials.session_token().is_some()));

@@ -61,7 +61,8 @@ impl UnsignedRequest<'_> {
         let identity = credentials.clone().into();
         let params = v4::SigningParams::builder().identity(&identity).region(region).name(self.service);
         let params = params.time(now).settings(settings).build().map_err(|error| error.to_string())?.into();
-        let (headers, body) = (self.headers.iter().copied(), SignableBody::Bytes(&self.body));
+        let headers = self.headers.iter().copied();
+        let body = SignableBody::Bytes(&self.body);
         let output = http_request::SignableRequest::new(self.method, self.url, headers, body)
             .and_then(|request| http_request::sign(request, &params));
         let output = output.map_err(|_| "the URL or the session token has invalid characters")?;
@@ -80,7 +81,8 @@ pub(crate) fn presign(
 ) -> Result<Vec<(&'static str, String)>, String> {
     let request = UnsignedRequest { service, method: "GET", url, headers: &[], body: Bytes::new() };
     let mut settings = request.settings();
-    (settings.signature_location, settings.expires_in) = (SignatureLocation::QueryParams, Some(lifetime));
+    settings.signature_location = SignatureLocation::QueryParams;
+    settings.expires_in = Some(lifetime);
     let (_, parameters) = request.signature(credentials, region, now, settings)?.into_parts();
     Ok(parameters.into_iter().map(|(name, value)| (name, value.into_owned())).collect())
 }

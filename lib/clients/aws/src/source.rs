@@ -123,15 +123,24 @@ impl ProfileChain {
             Self { name: encode_name(name), profiles: BTreeMap::new(), other_sections: String::new() };
         let mut next_name = Some(name.to_owned());
         while let Some(name) = next_name.filter(|name| !chain.profiles.contains_key(&encode_name(name))) {
-            let mut settings = match config.profiles.get(&name) {
-                _ if source == Source::WebIdentity => web_identity_profile(config)?,
-                Some(settings) => settings.clone(),
-                None => {
-                    return Err(invalid(format!("no profile {name} in ~/.aws/config or ~/.aws/credentials")));
+            let mut settings = if source == Source::WebIdentity {
+                web_identity_profile(config)?
+            } else {
+                match config.profiles.get(&name) {
+                    Some(settings) => settings.clone(),
+                    None => {
+                        return Err(invalid(format!(
+                            "no profile {name} in ~/.aws/config or ~/.aws/credentials"
+                        )));
+                    }
                 }
             };
             adapt_profile(config, &name, &mut settings)?;
-            next_name = settings.get("source_profile").filter(|_| settings.contains_key("role_arn")).cloned();
+            next_name = if settings.contains_key("role_arn") {
+                settings.get("source_profile").cloned()
+            } else {
+                None
+            };
             settings.entry("source_profile".to_owned()).and_modify(|name| *name = encode_name(name));
             if let Some((session, settings)) =
                 settings.get("sso_session").and_then(|session| config.sso_sessions.get_key_value(session))
@@ -149,7 +158,9 @@ impl ProfileChain {
         self.other_sections += "[services login]\n";
         for (service_id, library_id) in [("sts", "sts"), ("sso", "sso"), ("sso_oidc", "sso-oidc")] {
             let url = config.service_endpoint(service_id)?.or_else(|| config.profile_setting("endpoint_url"));
-            if let Some(url) = url.filter(|_| !config.is_enabled("ignore_configured_endpoint_urls")) {
+            if !config.is_enabled("ignore_configured_endpoint_urls")
+                && let Some(url) = url
+            {
                 self.other_sections += &format!("{library_id} =\n  endpoint_url = {url}\n");
             }
         }

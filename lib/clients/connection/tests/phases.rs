@@ -92,7 +92,9 @@ fn reports_the_expiry_of_a_verified_certificate() {
 
 #[test]
 fn rejects_an_unknown_ca_a_wrong_name_and_an_expired_certificate() {
-    let (valid_pki, unrelated_pki, expired_pki) = (pki(2090), pki(2090), pki(2021));
+    let valid_pki = pki(2090);
+    let unrelated_pki = pki(2090);
+    let expired_pki = pki(2021);
     for (server, ca, name) in [
         (&valid_pki, &unrelated_pki.ca, "kubernetes"),
         (&valid_pki, &valid_pki.ca, "localhost"),

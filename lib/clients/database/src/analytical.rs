@@ -157,7 +157,8 @@ impl Reader {
 
     /// Appends a row to the batch, unless it was already emitted.
     fn write_row(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
-        let (line_start, count) = (batch.lines.len(), self.prefixes.len());
+        let line_start = batch.lines.len();
+        let count = self.prefixes.len();
         let mut json_nulls = Vec::new();
         for ((prefix, column), text) in self.prefixes.iter().zip(&self.selected).zip(row) {
             batch.lines.extend_from_slice(prefix);
@@ -260,14 +261,18 @@ impl RowSource for Reader {
             self.session
                 .start(&self.selected.iter().map(|column| &*column.expression).collect::<Vec<_>>(), &rest)?;
         }
-        let (mut last_row, mut has_more) = (None, true);
+        let mut last_row = None;
+        let mut has_more = true;
         while has_more && batch.rows + batch.duplicates < u64::from(self.options.batch_rows) {
             match self.session.next_row()? {
                 Some(row) => self.write_row(last_row.insert(row), batch)?,
                 None => has_more = false,
             }
         }
-        let Some(row) = last_row.filter(|_| self.is_ordered()) else { return Ok(has_more) };
+        if !self.is_ordered() {
+            return Ok(has_more);
+        }
+        let Some(row) = last_row else { return Ok(has_more) };
         let cursor = Cursor(&self.selected[self.prefixes.len()..], &row[self.prefixes.len()..]);
         let position = (0..cursor.0.len())
             .map(|index| overlap::SortKey::scalar(&cursor, index))

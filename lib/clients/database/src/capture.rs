@@ -299,7 +299,10 @@ impl TableSnapshot {
     /// # Errors
     /// Fails if the table was truncated.
     pub fn absorb(&mut self, changes: &[u8]) -> Result<()> {
-        self.corrections.as_mut().map_or(Ok(()), |corrections| corrections.record(changes))
+        if let Some(corrections) = &mut self.corrections {
+            corrections.record(changes)?;
+        }
+        Ok(())
     }
 
     /// Returns the columns, each as `NAME TYPE`.

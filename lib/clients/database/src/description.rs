@@ -46,8 +46,7 @@ impl Description {
 
     /// Whether a stored text describes the same read. Hosts may have joined or left the URL.
     pub fn matches(&self, stored: &str) -> bool {
-        let stored_url =
-            stored.strip_prefix(&self.before_url).and_then(|rest| rest.strip_suffix(&self.after_url));
+        let stored_url = stored.strip_circumfix(&self.before_url, &self.after_url);
         let is_same_database = |text: &str| text.parse().is_ok_and(|url| self.url.is_same_database(&url));
         stored == self.to_string() || stored_url.is_some_and(is_same_database)
     }

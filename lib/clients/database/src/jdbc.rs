@@ -49,7 +49,8 @@ pub fn tls_mode(server: &Server) -> TlsMode {
 /// # Errors
 /// Fails for settings that the driver lacks.
 pub fn postgres_url(server: &Server) -> Result<String, String> {
-    let (mode, files) = (tls_mode(server), &server.tls.files);
+    let mode = tls_mode(server);
+    let files = &server.tls.files;
     let mode_name = match mode {
         TlsMode::Disable => "disable",
         TlsMode::Allow => "allow",
@@ -110,7 +111,7 @@ pub fn mariadb_url(server: &Server) -> Result<String, String> {
         TlsMode::VerifyCa => "verify-ca",
         TlsMode::VerifyFull => "verify-full",
     };
-    let ca_file = server.tls.files.ca_file.as_deref().filter(|_| mode != TlsMode::Disable);
+    let ca_file = if mode == TlsMode::Disable { None } else { server.tls.files.ca_file.as_deref() };
     let parameters = [
         ("sslMode", Some(mode_name.to_owned())),
         ("serverSslCert", ca_file.map(path_text)),
@@ -129,7 +130,10 @@ pub fn mariadb_url(server: &Server) -> Result<String, String> {
 /// Returns the connect timeout, rounded up, unless it is the default; 0 for no limit.
 fn timeout_seconds(server: &Server) -> Option<u128> {
     let seconds = server.connect_timeout.map_or(0, |timeout| timeout.as_millis().div_ceil(1000));
-    (server.connect_timeout != Some(Server::DEFAULT_CONNECT_TIMEOUT)).then_some(seconds)
+    if server.connect_timeout == Some(Server::DEFAULT_CONNECT_TIMEOUT) {
+        return None;
+    }
+    Some(seconds)
 }
 
 fn path_text(path: &Path) -> String {
@@ -141,6 +145,7 @@ fn format_url(subprotocol: &str, server: &Server, query: &Query) -> Result<Strin
         .iter()
         .map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, QUERY_ESCAPES)))
         .collect();
-    let (hosts, database) = (host_list(server)?, utf8_percent_encode(&server.database, PATH_ESCAPES));
+    let hosts = host_list(server)?;
+    let database = utf8_percent_encode(&server.database, PATH_ESCAPES);
     Ok(format!("jdbc:{subprotocol}://{hosts}/{database}?{}", query.join("&")))
 }

@@ -96,8 +96,10 @@ impl<'a> Selection<'a> {
 
     /// Returns the end of the query, for these quoted sort columns.
     pub(crate) fn order_by(self, columns: &[String]) -> String {
+        if columns.is_empty() {
+            return String::new();
+        }
         match self {
-            _ if columns.is_empty() => String::new(),
             Self::From(_) => format!(" ORDER BY {}", columns.join(",")),
             Self::Last => format!(" ORDER BY {} DESC LIMIT 1", columns.join(" DESC,")),
             Self::Sample { is_descending } => {

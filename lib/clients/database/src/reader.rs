@@ -116,7 +116,7 @@ impl ReadOptions {
             None => StartBound::AfterLastRow,
         };
         self.overlap.take_if(|overlap| !overlap.is_needed());
-        Ok(self.after.is_some().then_some(start))
+        Ok(if self.after.is_some() { Some(start) } else { None })
     }
 }
 
@@ -307,7 +307,8 @@ pub fn first_rows_of(
         only_row_after: Some(rows),
         ..options.clone()
     };
-    let (mut reader, mut batch) = (Reader::open(url, password, options)?, Batch::default());
+    let mut reader = Reader::open(url, password, options)?;
+    let mut batch = Batch::default();
     if reader.0.first_sort_column() != Some(&range.column) {
         return Ok(None);
     }

@@ -7,9 +7,12 @@ pub fn describe_schema_change(before: &[String], after: &[String]) -> Option<Str
     let missing_columns = |columns: &[String], other: &[String]| {
         columns.iter().filter(|column| !other.contains(column)).cloned().collect::<Vec<_>>().join(", ")
     };
-    let (removed_columns, added_columns) = (missing_columns(before, after), missing_columns(after, before));
+    let removed_columns = missing_columns(before, after);
+    let added_columns = missing_columns(after, before);
+    if before == after {
+        return None;
+    }
     match (removed_columns.is_empty(), added_columns.is_empty()) {
-        _ if before == after => None,
         (true, true) => Some("the columns are in another order".to_owned()),
         (false, true) => Some(format!("gone: {removed_columns}")),
         (true, false) => Some(format!("new: {added_columns}")),

@@ -203,7 +203,13 @@ impl Reader {
             field_prefixes: json::field_prefixes(names.iter().map(String::as_str)),
             json_names: output_columns
                 .iter()
-                .map(|column| column.sql_type.eq_ignore_ascii_case("json").then(|| column.name.clone()))
+                .map(|column| {
+                    if column.sql_type.eq_ignore_ascii_case("json") {
+                        Some(column.name.clone())
+                    } else {
+                        None
+                    }
+                })
                 .collect(),
             sort_columns: order.len(),
             records_positions: options.overlap.is_some(),
@@ -266,7 +272,8 @@ impl Reader {
             }
             Err(error) => match error.sqlite_error_code() {
                 Some(ErrorCode::DiskFull | ErrorCode::CannotOpen | ErrorCode::SystemIoFailure) => {
-                    (self.connection, self.paging) = (Some(connection), Paging::CannotSort);
+                    self.connection = Some(connection);
+                    self.paging = Paging::CannotSort;
                 }
                 _ => return Err(error.into()),
             },
@@ -279,7 +286,9 @@ impl Reader {
         if self.paging == Paging::ShouldSort {
             self.sort_remaining_rows()?;
         }
-        if let Some(connection) = self.connection.as_ref().filter(|_| self.has_key) {
+        if self.has_key
+            && let Some(connection) = &self.connection
+        {
             let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
             let mut statement =
                 connection.prepare_cached(&format!("{sql} LIMIT {}", self.options.batch_rows))?;
@@ -464,7 +473,7 @@ impl RowSource for Reader {
         if !page.last_position.is_empty() {
             let is_late =
                 self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&page.last_position[0]));
-            batch.position = (!is_late).then(|| page.last_position.clone());
+            batch.position = if is_late { None } else { Some(page.last_position.clone()) };
             self.start_bound = Some(StartBound::AfterLastRow);
             self.options.after = Some(page.last_position);
         }
@@ -689,7 +698,8 @@ mod tests {
                 INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) SELECT i, -i FROM n")).unwrap();
             let mut reader =
                 Reader::open(&path, ReadOptions { cursor: vec!["at".into()], ..read_options(10) }).unwrap();
-            let (mut text, mut has_more) = (Vec::new(), true);
+            let mut text = Vec::new();
+            let mut has_more = true;
             while has_more {
                 let mut batch = Batch::default();
                 has_more = reader.next_batch(&mut batch).unwrap();

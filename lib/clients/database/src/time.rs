@@ -26,7 +26,9 @@ impl<'a> TextTimestamp<'a> {
             Some(digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0')))
         };
         let has_byte = |index: usize, byte: u8| bytes.get(index) == Some(&byte);
-        let (year, month, day) = (parse_digits(0, 4)?, parse_digits(5, 7)?, parse_digits(8, 10)?);
+        let year = parse_digits(0, 4)?;
+        let month = parse_digits(5, 7)?;
+        let day = parse_digits(8, 10)?;
         if !has_byte(4, b'-') || !has_byte(7, b'-') || !(1..=12).contains(&month) || !(1..=31).contains(&day)
         {
             return None;
@@ -42,7 +44,8 @@ impl<'a> TextTimestamp<'a> {
             });
         }
         let separator = char::from(bytes[10]);
-        let (hour, minute) = (parse_digits(11, 13)?, parse_digits(14, 16)?);
+        let hour = parse_digits(11, 13)?;
+        let minute = parse_digits(14, 16)?;
         if !matches!(separator, 'T' | ' ') || !has_byte(13, b':') || hour > 24 || minute > 59 {
             return None;
         }
@@ -70,20 +73,18 @@ impl<'a> TextTimestamp<'a> {
             || (zone.starts_with(['+', '-'])
                 && zone.len() <= 9
                 && zone[1..].bytes().all(|b| b.is_ascii_digit() || b == b':'));
-        is_valid_zone.then_some(Self {
-            micros,
-            separator: Some(separator),
-            has_seconds,
-            fraction_digits,
-            zone,
-        })
+        if !is_valid_zone {
+            return None;
+        }
+        Some(Self { micros, separator: Some(separator), has_seconds, fraction_digits, zone })
     }
 
     /// Formats the time `by_us` microseconds earlier in the same format, rounding down to the format's
     /// precision.
     pub(crate) fn format_earlier(&self, by_us: i64) -> String {
         let micros = self.micros.saturating_sub(by_us);
-        let (day, time_of_day_us) = (micros.div_euclid(DAY_US), micros.rem_euclid(DAY_US));
+        let day = micros.div_euclid(DAY_US);
+        let time_of_day_us = micros.rem_euclid(DAY_US);
         let (year, month, day) = civil_from_days(day);
         let mut timestamp_text = format!("{year:04}-{month:02}-{day:02}");
         let Some(separator) = self.separator else { return timestamp_text };

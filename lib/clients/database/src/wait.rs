@@ -34,7 +34,11 @@ impl WaitPolicy {
     pub fn until_stop(stop: &Arc<process::StopSignal>) -> Self {
         let signal = Arc::clone(stop);
         let check = move || {
-            signal.is_requested().then(|| if signal.is_timed_out() { "deadline" } else { "interrupted" })
+            if signal.is_requested() {
+                Some(if signal.is_timed_out() { "deadline" } else { "interrupted" })
+            } else {
+                None
+            }
         };
         Self { stop: Some(Arc::clone(stop)), ..Self::until(check) }
     }

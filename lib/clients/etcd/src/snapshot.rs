@@ -105,7 +105,9 @@ mod tests {
 
     fn digest_of(chunks: &[&[u8]]) -> SnapshotDigest {
         let mut hasher = SnapshotHasher::default();
-        chunks.iter().for_each(|chunk| hasher.update(chunk));
+        for chunk in chunks {
+            hasher.update(chunk);
+        }
         hasher.finish()
     }
 

@@ -29,7 +29,8 @@ impl<'a> SnapshotFile<'a> {
 
     /// Reads the snapshot, and compares it with its trailer.
     pub fn hash(&self) -> io::Result<SnapshotDigest> {
-        let (mut hasher, mut buffer) = (SnapshotHasher::default(), vec![0; READ_BUFFER_BYTES]);
+        let mut hasher = SnapshotHasher::default();
+        let mut buffer = vec![0; READ_BUFFER_BYTES];
         for offset in (0..self.size()).step_by(READ_BUFFER_BYTES) {
             let length = usize::try_from(self.size() - offset).unwrap_or(usize::MAX).min(READ_BUFFER_BYTES);
             self.read_exact_at(&mut buffer[..length], offset)?;

@@ -163,7 +163,9 @@ fn consume_body(connection: &mut TcpStream, head: &str) -> (u64, u64) {
     let head = head.to_lowercase();
     let length = head.split("content-length: ").nth(1).unwrap().lines().next().unwrap().parse().unwrap();
     let mut body = connection.take(length);
-    let (mut byte_count, mut byte_sum, mut buffer) = (0, 0, [0; 4096]);
+    let mut byte_count = 0;
+    let mut byte_sum = 0;
+    let mut buffer = [0; 4096];
     while let Ok(filled @ 1..) = body.read(&mut buffer) {
         byte_count += filled as u64;
         byte_sum += buffer[..filled].iter().map(|byte| u64::from(*byte)).sum::<u64>();

@@ -51,7 +51,8 @@ impl Conversion {
             2 => f64::from(raw.cast_signed()),
             _ => return None,
         };
-        let (m, b) = (f64::from(self.m), f64::from(self.b));
+        let m = f64::from(self.m);
+        let b = f64::from(self.b);
         // Calculate with integers as long as possible, so that 12.06 comes out as exactly 12.06.
         let (linear_term, exponent) = match self.b_exponent {
             0.. => (m * x + scaled(b, self.b_exponent), self.result_exponent),
@@ -73,7 +74,7 @@ impl Conversion {
             11 => y.cbrt(),
             _ => return None,
         };
-        linearized_value.is_finite().then_some(linearized_value)
+        if linearized_value.is_finite() { Some(linearized_value) } else { None }
     }
 }
 

@@ -136,8 +136,11 @@ impl<'a> LanSession<'a> {
         } else {
             command_header.encode(data)
         };
-        let (keys, bmc_id, console_id) = (&session.keys, session.bmc_id, session.console_id);
-        let (sequence, auth_code_bytes) = (&mut session.sequence, session.cipher.auth_code_bytes());
+        let keys = &session.keys;
+        let bmc_id = session.bmc_id;
+        let console_id = session.console_id;
+        let sequence = &mut session.sequence;
+        let auth_code_bytes = session.cipher.auth_code_bytes();
         let build_request = || {
             *sequence = sequence.wrapping_add(1).max(1);
             session_packet(bmc_id, *sequence, &keys.encrypt(&message), |bytes| keys.sign(bytes))

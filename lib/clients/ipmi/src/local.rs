@@ -161,7 +161,8 @@ impl<'a> LocalDevice<'a> {
 
     /// Takes the next message from the driver. Returns `None` unless it is the response to the request `id`.
     fn receive(&self, id: c_long) -> io::Result<Option<Vec<u8>>> {
-        let (mut address, mut data) = ([0; MAX_ADDRESS_BYTES], vec![0; MAX_MESSAGE_BYTES.into()]);
+        let mut address = [0; MAX_ADDRESS_BYTES];
+        let mut data = vec![0; MAX_MESSAGE_BYTES.into()];
         let mut received = Received {
             kind: 0,
             address: address.as_mut_ptr(),
@@ -174,6 +175,9 @@ impl<'a> LocalDevice<'a> {
             return Err(io::Error::last_os_error());
         }
         data.truncate(received.message.length.into());
-        Ok((received.kind == RESPONSE_TYPE && received.id == id).then_some(data))
+        if received.kind != RESPONSE_TYPE || received.id != id {
+            return Ok(None);
+        }
+        Ok(Some(data))
     }
 }

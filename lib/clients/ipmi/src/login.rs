@@ -88,7 +88,8 @@ fn authenticate(
             }
             _ => error,
         })?;
-    let (bmc_nonce, guid): ([u8; 16], [u8; 16]) = (read_field(&response, 8)?, read_field(&response, 24)?);
+    let bmc_nonce: [u8; 16] = read_field(&response, 8)?;
+    let guid: [u8; 16] = read_field(&response, 24)?;
 
     let password_key = cipher.hmac_key(options.password.as_bytes());
     let signed_data =
@@ -137,7 +138,7 @@ fn login_request(
             let packet = Packet::parse(bytes, 0)?;
             let is_match =
                 packet.payload_type == payload_type + 1 && packet.payload.first() == request.first();
-            is_match.then(|| packet.payload.to_vec())
+            if is_match { Some(packet.payload.to_vec()) } else { None }
         },
     )?;
     match response.get(1) {

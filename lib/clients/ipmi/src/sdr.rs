@@ -105,7 +105,8 @@ pub(crate) fn load_sensors(bmc: &mut Bmc, cache: &mut SdrCache) -> Result<(Vec<S
 fn read_records(bmc: &mut Bmc, commands: &SdrCommands, records: &mut Vec<Vec<u8>>) -> Result<()> {
     let mut reader =
         RecordReader { commands, reservation: [0; 2], reservation_count: 0, chunk_size_index: 0 };
-    let (mut visited_ids, mut record_id) = (BTreeSet::new(), [0, 0]);
+    let mut visited_ids = BTreeSet::new();
+    let mut record_id = [0, 0];
     while record_id != [0xff; 2] {
         if !visited_ids.insert(record_id) {
             return Err(Error::protocol("its list of sensors repeats itself"));
@@ -136,7 +137,8 @@ impl RecordReader<'_> {
     /// Returns the next record ID and the record. Reading stops after the header if the record is not a
     /// sensor.
     fn read_record(&mut self, bmc: &mut Bmc, id: [u8; 2]) -> Result<([u8; 2], Vec<u8>)> {
-        let (mut record, mut next_record_id) = (Vec::new(), [0xff; 2]);
+        let mut record = Vec::new();
+        let mut next_record_id = [0xff; 2];
         loop {
             // The fifth header byte is the length of the record body.
             let length =
@@ -217,7 +219,9 @@ impl Sensor {
         let byte_at = |offset: usize| record.get(offset).copied();
         let read_u16 = |offset: usize| Some(u16::from_le_bytes([byte_at(offset)?, byte_at(offset + 1)?]));
         let record_type = byte_at(3)?;
-        let (owner, channel_and_lun, number) = (byte_at(5)?, byte_at(6)?, byte_at(7)?);
+        let owner = byte_at(5)?;
+        let channel_and_lun = byte_at(6)?;
+        let number = byte_at(7)?;
         let is_event_only = record_type == 3;
         let (sensor_type, event_type) =
             if is_event_only { (byte_at(10)?, byte_at(11)?) } else { (byte_at(12)?, byte_at(13)?) };
@@ -246,7 +250,8 @@ impl Sensor {
             is_readable: !is_event_only && owner & 1 == 0,
         };
         let Some(sharing_offset) = sharing_offset else { return Some(vec![sensor]) };
-        let (sharing, first_suffix) = (byte_at(sharing_offset)?, byte_at(sharing_offset + 1)? & 0x7f);
+        let sharing = byte_at(sharing_offset)?;
+        let first_suffix = byte_at(sharing_offset + 1)? & 0x7f;
         let share_count = (sharing & 0x0f).max(1);
         let sensors = (0..share_count).map(|index| {
             let mut instance = sensor.clone();

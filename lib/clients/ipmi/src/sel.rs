@@ -59,7 +59,8 @@ pub(crate) fn read_entries(bmc: &mut Bmc, cursor: &mut SelCursor, entries: &mut 
     {
         record_id = next_id;
     }
-    let (mut visited_ids, mut previous_entry) = (BTreeSet::new(), None);
+    let mut visited_ids = BTreeSet::new();
+    let mut previous_entry = None;
     while record_id != LAST_RECORD_ID {
         if !visited_ids.insert(record_id) {
             return Err(Error::protocol("its event log repeats itself"));
@@ -74,7 +75,8 @@ pub(crate) fn read_entries(bmc: &mut Bmc, cursor: &mut SelCursor, entries: &mut 
             entries.push(SelEntry::parse(&bytes));
         }
         *cursor = SelCursor(HEXLOWER.encode(&bytes));
-        (record_id, previous_entry) = (next_id, Some(bytes));
+        record_id = next_id;
+        previous_entry = Some(bytes);
     }
     Ok(())
 }
@@ -111,10 +113,14 @@ pub(crate) fn to_hardware_event(entry: &SelEntry, sensors: &[Sensor]) -> Hardwar
         let unit = metric_unit(sensor);
         let convert_reading =
             |byte| conversion.convert(byte).map(|convert_reading| unit.convert(convert_reading));
-        if let Some(convert_reading) = convert_reading(data[1]).filter(|_| data[0] >> 6 == 1) {
+        if let Some(convert_reading) = convert_reading(data[1])
+            && data[0] >> 6 == 1
+        {
             record.message += &format!(", at {convert_reading} {}", unit.unit);
         }
-        if let Some(limit) = convert_reading(data[2]).filter(|_| data[0] >> 4 & 3 == 1) {
+        if let Some(limit) = convert_reading(data[2])
+            && data[0] >> 4 & 3 == 1
+        {
             record.message += &format!(", limit {limit}");
         }
     }

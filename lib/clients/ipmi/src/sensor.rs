@@ -177,8 +177,8 @@ fn discrete_health(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
 /// Parses a Get Sensor Thresholds response, whose first byte is the mask of readable thresholds.
 fn parse_thresholds(sensor: &Sensor, response: &[u8]) -> Option<Thresholds> {
     let (&mask, bytes) = response.split_first()?;
-    let (conversion, unit) =
-        (sensor.conversion.filter(|conversion| !conversion.is_non_linear())?, metric_unit(sensor));
+    let conversion = sensor.conversion.filter(|conversion| !conversion.is_non_linear())?;
+    let unit = metric_unit(sensor);
     let threshold_at = |index: usize| {
         let byte = bytes.get(index).filter(|_| mask >> index & 1 != 0)?;
         conversion.convert(*byte).map(|value| unit.convert(value))
@@ -239,7 +239,8 @@ mod tests {
     #[test]
     fn omits_unreadable_and_zero_upper_thresholds() {
         let mut sensor = sensor(0x04, THRESHOLD_EVENT_TYPE, 0);
-        (sensor.conversion, sensor.unit) = (Some(Conversion::new(0, 0, [120, 0, 0, 0, 0, 0])), [0, 18, 0]);
+        sensor.conversion = Some(Conversion::new(0, 0, [120, 0, 0, 0, 0, 0]));
+        sensor.unit = [0, 18, 0];
         let limits = parse_thresholds(&sensor, &[0b01_0010, 9, 3, 9, 9, 0, 9]).unwrap();
         assert_eq!(limits, Thresholds { lower_critical: Some(360.0), ..Thresholds::default() });
     }

@@ -54,7 +54,7 @@ impl MessageHeader {
             && *responder == self.responder
             && sequence >> 2 == self.sequence
             && *command == self.command;
-        (has_valid_checksums && is_match).then_some((*code, data))
+        if has_valid_checksums && is_match { Some((*code, data)) } else { None }
     }
 }
 
@@ -105,7 +105,7 @@ impl<'a> Packet<'a> {
                     let end = body.len().checked_sub(auth_code_bytes)?;
                     // The signed part must include the header, the payload, the pad length and the
                     // next-header byte.
-                    (end >= 12 + payload.len() + 2).then(|| body.split_at(end))
+                    if end >= 12 + payload.len() + 2 { Some(body.split_at(end)) } else { None }
                 };
                 (payload_type & PAYLOAD_AUTHENTICATED == 0 || signed_parts.is_some()).then_some(Self {
                     payload_type: payload_type & 0x3f,

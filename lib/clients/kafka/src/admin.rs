@@ -176,9 +176,10 @@ impl Admin {
                 .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
         }
         let results = self.wait(self.client.delete_records(&partition_offsets, &self.options()), "")?;
-        results.elements().iter().try_for_each(|element| {
-            element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))
-        })
+        for element in &results.elements() {
+            element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))?;
+        }
+        Ok(())
     }
 
     fn options(&self) -> AdminOptions {

@@ -65,9 +65,10 @@ const SECRET_NAME_PARTS: [&str; 5] =
 impl Connection {
     /// Creates a connection to the given bootstrap brokers, each `HOST:PORT`.
     pub fn new(brokers: &[String]) -> Self {
-        let (settings, secrets) = (BTreeMap::new(), BTreeMap::new());
-        let (timeout, should_stop) =
-            (Duration::from_secs(30), Arc::new(|| process::requested_reason().is_some()));
+        let settings = BTreeMap::new();
+        let secrets = BTreeMap::new();
+        let timeout = Duration::from_secs(30);
+        let should_stop = Arc::new(|| process::requested_reason().is_some());
         Self {
             brokers: brokers.join(","),
             settings,
@@ -159,7 +160,8 @@ impl Connection {
             }
             let line_error = |message: &str| Error::Invalid(format!("line {}: {message}", number + 1));
             let (name, value) = line.split_once('=').ok_or_else(|| line_error("not name=value"))?;
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim();
+            let value = value.trim();
             validate_setting(name, value).map_err(|error| match error {
                 Error::Invalid(message) => line_error(&message),
                 other => other,

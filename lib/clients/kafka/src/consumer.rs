@@ -139,7 +139,8 @@ impl Consumer {
         let (queue, fetch_queue) = Queue::consumer(native_client)
             .zip(FetchQueue::new(native_client))
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
-        let (connection, has_fetched_metadata) = (connection.clone(), Cell::new(false));
+        let connection = connection.clone();
+        let has_fetched_metadata = Cell::new(false);
         Ok(Self {
             fetch_queue: RefCell::new(fetch_queue),
             queue,
@@ -263,9 +264,10 @@ impl Consumer {
             .pause(&paused_partitions)
             .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
         // librdkafka always returns success and stores any error in the list element.
-        paused_partitions.elements().iter().try_for_each(|element| {
-            element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))
-        })
+        for element in &paused_partitions.elements() {
+            element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))?;
+        }
+        Ok(())
     }
 
     /// Leaves the group, so that the other members need not wait for the session timeout.

@@ -91,9 +91,10 @@ impl Diagnostics {
             return Some(Error::Login(failure));
         }
         let state = self.state();
-        state
-            .is_auth_failure
-            .then(|| Error::Auth(state.last_failure.clone().unwrap_or_else(|| "rejected".to_owned())))
+        if !state.is_auth_failure {
+            return None;
+        }
+        Some(Error::Auth(state.last_failure.clone().unwrap_or_else(|| "rejected".to_owned())))
     }
 
     pub(crate) fn record_log(&self, facility: &str, message: &str) {

@@ -37,7 +37,9 @@ impl<'a> Iterator for Headers<'a> {
         if self.header_list.is_null() {
             return None;
         }
-        let (mut name, mut value, mut size) = (ptr::null(), ptr::null(), 0);
+        let mut name = ptr::null();
+        let mut value = ptr::null();
+        let mut size = 0;
         // SAFETY: the headers live for 'a; librdkafka returns an error for an index past the last one.
         unsafe {
             let status = c::rd_kafka_header_get_all(
@@ -51,7 +53,11 @@ impl<'a> Iterator for Headers<'a> {
                 return None;
             }
             self.index += 1;
-            let value = (!value.is_null()).then(|| std::slice::from_raw_parts(value.cast::<u8>(), size));
+            let value = if value.is_null() {
+                None
+            } else {
+                Some(std::slice::from_raw_parts(value.cast::<u8>(), size))
+            };
             Some((CStr::from_ptr(name).to_bytes(), value))
         }
     }
@@ -142,7 +148,10 @@ impl Message<'_> {
 /// `bytes` must be null or valid for reading `length` bytes for `'a`.
 unsafe fn slice<'a>(bytes: *const c_void, length: usize) -> Option<&'a [u8]> {
     // SAFETY: guaranteed by the caller.
-    (!bytes.is_null()).then(|| unsafe { std::slice::from_raw_parts(bytes.cast(), length) })
+    if bytes.is_null() {
+        return None;
+    }
+    Some(unsafe { std::slice::from_raw_parts(bytes.cast(), length) })
 }
 
 /// The event queue of a librdkafka client.
@@ -227,7 +236,9 @@ impl Queue {
                 }
                 c::RD_KAFKA_EVENT_DR => QueueEvent::Delivered(DeliveryReports(event)),
                 c::RD_KAFKA_EVENT_LOG => {
-                    let (mut facility, mut log_message, mut level) = (ptr::null(), ptr::null(), 0);
+                    let mut facility = ptr::null();
+                    let mut log_message = ptr::null();
+                    let mut level = 0;
                     c::rd_kafka_event_log(ptr, &raw mut facility, &raw mut log_message, &raw mut level);
                     QueueEvent::Log(string_from_c(facility), string_from_c(log_message))
                 }
@@ -246,7 +257,8 @@ pub(crate) struct DeliveryReports(OwnedEvent);
 impl DeliveryReports {
     /// Calls `visit` with each message's topic, partition, and offset or error code.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&str, i32, std::result::Result<i64, Code>)) {
-        let (mut last_handle, mut topic) = (ptr::null_mut(), "");
+        let mut last_handle = ptr::null_mut();
+        let mut topic = "";
         loop {
             // SAFETY: the event keeps the messages and their topics alive.
             unsafe {
@@ -314,7 +326,8 @@ impl TopicHandle {
         let raw_parts = |bytes: Option<&[u8]>| {
             bytes.map_or((ptr::null(), 0), |bytes| (bytes.as_ptr().cast::<c_void>(), bytes.len()))
         };
-        let ((key, key_len), (value, value_len)) = (raw_parts(key), raw_parts(value));
+        let (key, key_len) = raw_parts(key);
+        let (value, value_len) = raw_parts(value);
         // SAFETY: each argument has the type that its tag requires. Data that is not copied outlives the
         // call, and librdkafka takes ownership of the headers on success.
         unsafe {
@@ -450,7 +463,8 @@ pub(crate) fn alter_topic(
         );
         let topic = Owned::new(topic, c::rd_kafka_ConfigResource_destroy).ok_or_else(out_of_memory)?;
         for (setting, value) in changes {
-            let (setting_c, value_c) = (c_string(setting)?, value.as_deref().map(c_string).transpose()?);
+            let setting_c = c_string(setting)?;
+            let value_c = value.as_deref().map(c_string).transpose()?;
             let operation = match value {
                 Some(_) => c::rd_kafka_AlterConfigOpType_t::RD_KAFKA_ALTER_CONFIG_OP_TYPE_SET,
                 None => c::rd_kafka_AlterConfigOpType_t::RD_KAFKA_ALTER_CONFIG_OP_TYPE_DELETE,

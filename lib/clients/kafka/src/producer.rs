@@ -243,7 +243,8 @@ impl Producer {
         let Some(handle) = handles.get(message.topic) else { return Ok(()) };
         let mut last_progress_at = None;
         loop {
-            let (partition, time_ms) = (message.partition.unwrap_or(-1), message.time_ms.unwrap_or(0));
+            let partition = message.partition.unwrap_or(-1);
+            let time_ms = message.time_ms.unwrap_or(0);
             let headers = message.headers.iter().copied();
             match handle.send(client, partition, message.key, message.value, time_ms, headers) {
                 Ok(()) => break,
@@ -340,7 +341,8 @@ impl Producer {
 
     /// Records delivery reports and returns whether messages were purged because another one failed.
     fn record_deliveries(&self, reports: &DeliveryReports) -> bool {
-        let (mut delivered_offsets, mut is_purged) = (self.delivered_offsets.borrow_mut(), false);
+        let mut delivered_offsets = self.delivered_offsets.borrow_mut();
+        let mut is_purged = false;
         reports.for_each(|topic, partition, result| match result.map_err(Code::from) {
             Ok(offset) => delivered_offsets.add(topic, partition, offset),
             Err(Code::PurgeQueue) => is_purged = true,
@@ -374,8 +376,10 @@ impl Producer {
     fn abortable_error(&self) -> Option<Error> {
         self.txn_started_at.get()?;
         let error = self.client.begin_transaction().err()?;
-        matches!(&error, KafkaError::Transaction(cause) if cause.txn_requires_abort())
-            .then(|| Error::from_rdkafka(&error, ""))
+        if !matches!(&error, KafkaError::Transaction(cause) if cause.txn_requires_abort()) {
+            return None;
+        }
+        Some(Error::from_rdkafka(&error, ""))
     }
 
     /// Converts an error code, replacing the effect of a fatal error with its cause.
@@ -455,7 +459,8 @@ impl Producer {
         // If the group rejects the offsets, librdkafka purges unsent messages; see `drain_in_flight`.
         self.flush()?;
         let (sender, receiver) = mpsc::channel();
-        let (client, timeout) = (Arc::clone(&self.client), self.connection.request_timeout());
+        let client = Arc::clone(&self.client);
+        let timeout = self.connection.request_timeout();
         thread::spawn(move || {
             let _ = sender.send(client.send_offsets_to_transaction(&offsets, &group.0, timeout));
         });
@@ -576,7 +581,8 @@ impl Producer {
         while_waiting: impl Fn(),
     ) -> Result<KafkaResult<()>> {
         let (sender, receiver) = mpsc::channel();
-        let (client, timeout) = (Arc::clone(&self.client), self.connection.request_timeout());
+        let client = Arc::clone(&self.client);
+        let timeout = self.connection.request_timeout();
         thread::spawn(move || {
             let call_result = call(&client, timeout);
             // The caller's reference must be the last, so that it is the caller who closes the client.

@@ -309,7 +309,8 @@ fn delete_options(uid: &str, grace_period_secs: Option<u32>) -> Value {
 
 /// Converts an error response to an [`Error`] that carries the server's reason and message.
 fn api_error(response: Response) -> Error {
-    let (status, retry_after) = (response.status(), response.retry_after());
+    let status = response.status();
+    let retry_after = response.retry_after();
     let body = response.bytes(MAX_STATUS_BYTES).unwrap_or_default();
     let api_status: Status = serde_json::from_slice(&body).unwrap_or_default();
     let message = if api_status.message.is_empty() {

@@ -112,7 +112,8 @@ impl Config {
     }
 
     fn from_context(context: &Context, overrides: &Overrides) -> Result<Self> {
-        let (cluster, user) = (&context.cluster, &context.user);
+        let cluster = &context.cluster;
+        let user = &context.user;
         let mut problems = Problems::default();
         let owner = format!("cluster `{}`", context.cluster_name);
         let server = problems.check(&owner, server_url(cluster));
@@ -241,7 +242,8 @@ fn trust(cluster: &Cluster) -> Checked<Trust> {
                 .into(),
         );
     }
-    let (data, file) = (&cluster.certificate_authority_data, &cluster.certificate_authority);
+    let data = &cluster.certificate_authority_data;
+    let file = &cluster.certificate_authority;
     Ok(load_pem("certificate-authority", data.as_deref(), file.as_deref())?.map_or(Trust::System, Trust::Ca))
 }
 

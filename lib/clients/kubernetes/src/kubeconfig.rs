@@ -60,7 +60,8 @@ pub(crate) fn parse(text: &str, dir: &Path) -> Result<Kubeconfig> {
     })?;
     // kubectl writes an empty name, which must not hide that of a later file.
     kubeconfig.current_context.take_if(|name| name.is_empty());
-    (kubeconfig.kind, kubeconfig.api_version) = (None, None);
+    kubeconfig.kind = None;
+    kubeconfig.api_version = None;
     let resolve = |path: &mut Option<String>| {
         *path = path.take().filter(|path| !path.is_empty()).map(|path| dir.join(path).display().to_string());
     };

@@ -40,7 +40,8 @@ impl Resources {
 impl PodSpec {
     /// Returns what the scheduler reserves: init containers run one at a time, and sidecars beside all that follow.
     pub fn requests(&self) -> Resources {
-        let (mut running, mut peak) = (Resources::default(), self.resources.requests);
+        let mut running = Resources::default();
+        let mut peak = self.resources.requests;
         let init =
             self.init_containers.iter().map(|container| (container, container.restart_policy.is_some()));
         for (container, keeps_running) in

@@ -185,10 +185,11 @@ impl PersistentVolume {
         let mut terms = affinity.required.as_ref()?.node_selector_terms.iter();
         let is_local =
             terms.all(|term| term.match_expressions.iter().chain(&term.match_fields).any(names_node));
-        self.spec
-            .claim_ref
-            .as_ref()
-            .filter(|_| is_local && affinity.allows(node) && self.status.phase == "Bound")
+        if is_local && affinity.allows(node) && self.status.phase == "Bound" {
+            self.spec.claim_ref.as_ref()
+        } else {
+            None
+        }
     }
 }
 

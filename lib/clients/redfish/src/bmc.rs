@@ -133,7 +133,11 @@ impl<'a> Bmc<'a> {
     /// Creates a client without sending a request. It takes over `session` if that is for this address and user.
     pub fn new(address: &str, options: &'a ConnectOptions, session: Option<OpenSession>) -> Self {
         let url = base_url(address);
-        let user = options.credentials.as_ref().map(|(user, _)| user).filter(|_| options.auth != Auth::Basic);
+        let user = if options.auth == Auth::Basic {
+            None
+        } else {
+            options.credentials.as_ref().map(|(user, _)| user)
+        };
         let session = session.filter(|session| session.url == url && Some(&session.user) == user).map(
             |OpenSession { token, path, collection_path, .. }| Session {
                 token: Some(token),
@@ -403,7 +407,8 @@ impl Source for Bmc<'_> {
             return fetch_result;
         }
         // The session has expired: log in again and repeat the request.
-        (session.was_just_renewed, session.is_unconfirmed) = (true, false);
+        session.was_just_renewed = true;
+        session.is_unconfirmed = false;
         session.token.take_if(|_| !is_forbidden);
         drop(session);
         self.log_out();

@@ -30,7 +30,8 @@ impl ChassisMetrics {
 }
 
 pub(crate) fn collect(walk: &mut Walk, root: &Value) {
-    let (wants_thermal, wants_power) = (walk.wants(Group::Thermal), walk.wants(Group::Power));
+    let wants_thermal = walk.wants(Group::Thermal);
+    let wants_power = walk.wants(Group::Power);
     if walk.options.groups.iter().all(|group| matches!(group, Group::Logs | Group::Telemetry)) {
         return;
     }
@@ -92,7 +93,7 @@ pub(crate) fn health_metrics(resources: &[Value], kind: &str) -> Vec<Metric> {
     let has_rated = resources.iter().any(|resource| Status::from_resource(resource).health.is_some());
     let unrated_metric = |resource: &Value| {
         let mut metric = build_metric(resource, "part_health", &Value::Null, resource_path(resource)?);
-        metric.state = (!has_rated).then(|| UNRATED.to_owned());
+        metric.state = if has_rated { None } else { Some(UNRATED.to_owned()) };
         metric.labels.insert("part".into(), kind.to_owned());
         Some(metric)
     };
@@ -192,8 +193,8 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
         chassis_metrics.metrics.extend(health_metrics(&walk.members(&subsystem, name), kind));
     }
     let is_supply = |metric: &Metric| metric.labels.get("part").is_some_and(|kind| kind == "power_supply");
-    let (has_power, has_supplies) =
-        (chassis_metrics.has_any(&["power_watts"]), chassis_metrics.metrics.iter().any(is_supply));
+    let has_power = chassis_metrics.has_any(&["power_watts"]);
+    let has_supplies = chassis_metrics.metrics.iter().any(is_supply);
     if has_power && has_supplies {
         return;
     }

@@ -180,7 +180,9 @@ impl Discovery {
             };
             self.visit(child, &format!("{id}{}{name}", separator(id)), name, kind);
         }
-        if let Some(next_page) = value["Members@odata.nextLink"].as_str().filter(|_| is_followed(id)) {
+        if let Some(next_page) = value["Members@odata.nextLink"].as_str()
+            && is_followed(id)
+        {
             self.links.insert(next_page.to_owned(), LinkKind::Member);
         }
     }
@@ -233,8 +235,10 @@ fn part_kind(part: &Value, id: &str, field: &str) -> String {
     let schema = text_field(part, "@odata.type").map(|name| name.rsplit('.').next().unwrap_or(name));
     let holder = if id.contains('#') { field } else { id.rsplit('/').nth(1).unwrap_or(id) };
     let kind = snake_case(&schema.unwrap_or(holder).replace("PCIe", "Pcie"));
+    if kind.ends_with("redundancy") {
+        return "redundancy".to_owned();
+    }
     match kind.as_str() {
-        _ if kind.ends_with("redundancy") => "redundancy".to_owned(),
         "power_supplies" => "power_supply".to_owned(),
         "assemblies" => "assembly".to_owned(),
         "computer_system" => "system".to_owned(),
@@ -253,5 +257,5 @@ fn info_metric(part: &Value, id: &str, kind: &str) -> Option<Metric> {
     let identity = [("id", id), ("name", name), ("part", kind)].map(|(label, text)| (label, text.to_owned()));
     let metric = Metric::new(PART_INFO, Some(1.0), "", labels.chain(identity));
     let has_info = ["serial_number", "firmware"].iter().any(|label| metric.labels.contains_key(*label));
-    (has_info && part["Status"]["State"] != "Absent").then_some(metric)
+    if has_info && part["Status"]["State"] != "Absent" { Some(metric) } else { None }
 }

@@ -19,7 +19,7 @@ pub(crate) fn parse_number(value: &Value) -> Option<f64> {
 pub(crate) fn resource_path(resource: &Value) -> Option<&str> {
     let path = resource["@odata.id"].as_str().or_else(|| resource["href"].as_str())?;
     let path = path.trim_end_matches('/');
-    (path.starts_with('/') && !path.starts_with("//")).then_some(path)
+    if path.starts_with('/') && !path.starts_with("//") { Some(path) } else { None }
 }
 
 /// Whether the value is only a link, rather than an embedded resource.
@@ -80,7 +80,9 @@ impl Status {
         // A leak detector has its finding in a field of its own.
         let health = health.chain([&resource["DetectorState"]]).filter_map(parse_status_health);
         // Dell lists sensors for hardware that is not installed, with a null state and no value.
-        let unknown_state = || status.get("State").is_some_and(Value::is_null).then(|| "unknown".to_owned());
+        let unknown_state = || {
+            if status.get("State").is_some_and(Value::is_null) { Some("unknown".to_owned()) } else { None }
+        };
         Self {
             state: text_field(status, "State").map(snake_case).or_else(unknown_state),
             health: health.max(),
@@ -117,8 +119,9 @@ fn parse_status_health(value: &Value) -> Option<Health> {
         "informational",
     ];
     let letters: String = value.as_str()?.chars().filter(char::is_ascii_alphabetic).collect();
-    parse_health(value)
-        .or_else(|| (!NO_HEALTH.contains(&&*letters.to_ascii_lowercase())).then_some(Health::Warning))
+    parse_health(value).or_else(|| {
+        if NO_HEALTH.contains(&&*letters.to_ascii_lowercase()) { None } else { Some(Health::Warning) }
+    })
 }
 
 #[cfg(test)]

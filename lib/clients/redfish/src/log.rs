@@ -43,7 +43,8 @@ fn collect_entries(walk: &mut Walk, service: &Value) {
     let has_hashes = previous_keys.is_some_and(|keys| keys.iter().any(|key| !key.contains(' ')));
     let mut seen_keys = SeenEntries::new();
     for entry in &entries {
-        let (id, time) = (text_field(entry, "Id").unwrap_or_default(), text_field(entry, "Created"));
+        let id = text_field(entry, "Id").unwrap_or_default();
+        let time = text_field(entry, "Created");
         let entry_key = format!("{id} {}", time.unwrap_or_default());
         let event = parse_event(entry, id, time, &log_path);
         let entry_hash =

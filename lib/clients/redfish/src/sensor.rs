@@ -63,7 +63,8 @@ fn name_and_unit(reading_type: Option<&str>, unit: Option<&str>) -> (String, Opt
 
 /// Converts a member of a `Sensors` collection. Returns `None` for a flag that has no health either.
 pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Option<Metric> {
-    let (reading_type, unit) = (text_field(resource, "ReadingType"), text_field(resource, "ReadingUnits"));
+    let reading_type = text_field(resource, "ReadingType");
+    let unit = text_field(resource, "ReadingUnits");
     // Lenovo lists flags such as "OverTemp" with a type, an empty unit and the reading 0.
     let is_flag = unit.is_none()
         && resource["ReadingUnits"].is_string()
@@ -146,7 +147,7 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
 /// Calls [`build_metric`] and sets an explicit unit. An empty `unit` means that the value has none.
 pub(crate) fn metric_with_unit(resource: &Value, name: &str, value: &Value, unit: &str, id: &str) -> Metric {
     let mut metric = build_metric(resource, name, value, id);
-    metric.unit = (!unit.is_empty()).then(|| unit.to_owned());
+    metric.unit = if unit.is_empty() { None } else { Some(unit.to_owned()) };
     metric
 }
 

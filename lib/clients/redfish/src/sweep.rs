@@ -50,7 +50,9 @@ fn follow_links(walk: &mut Walk) {
                 walk.get_expanded(&path, 1);
             }
         }
-        resources.chunks(BATCH_SIZE).for_each(|batch| fetch_batch(walk, batch));
+        for batch in resources.chunks(BATCH_SIZE) {
+            fetch_batch(walk, batch);
+        }
     }
 }
 
@@ -103,7 +105,9 @@ fn add_unreported(walk: &mut Walk) {
     candidates.retain(|metric| is_wanted(walk, metric));
     candidates.sort_by_key(|metric| is_legacy(&metric.labels["id"]));
     let mut reported = ReportedIndex::default();
-    walk.report.metrics.iter().for_each(|metric| reported.insert(metric));
+    for metric in &walk.report.metrics {
+        reported.insert(metric);
+    }
     for mut metric in candidates {
         let id = &metric.labels["id"];
         let is_duplicate = walk.discovery.duplicate_subtrees.iter().any(|path| id.starts_with(path));

@@ -26,7 +26,7 @@ impl SavedTree {
     pub fn open(dir: &Path) -> Result<Self> {
         let try_layout = |root: PathBuf, is_flat| {
             let tree = Self { root, is_flat };
-            tree.file_path("").is_file().then_some(tree)
+            if tree.file_path("").is_file() { Some(tree) } else { None }
         };
         try_layout(dir.join("redfish/v1"), false)
             .or_else(|| try_layout(dir.to_owned(), true))
@@ -121,7 +121,7 @@ fn relative_path(path: &str) -> Option<String> {
 /// content give different errors.
 pub(crate) fn parse_body(body: &[u8]) -> Result<Value> {
     let json_bytes = body.trim_ascii_start();
-    let json_bytes = json_bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json_bytes);
+    let json_bytes = json_bytes.trim_prefix("\u{feff}".as_bytes());
     let not_redfish = |content: &str| {
         Error::new("protocol", FaultKind::Invalid, format!("it answered with {content}, not with Redfish"))
     };
@@ -192,7 +192,8 @@ mod tests {
     #[test]
     fn a_saved_tree_round_trips_without_secrets() {
         let dir = tempfile::tempdir().unwrap();
-        let (source_dir, target_dir) = (dir.path().join("from"), dir.path().join("to"));
+        let source_dir = dir.path().join("from");
+        let target_dir = dir.path().join("to");
         std::fs::create_dir_all(source_dir.join("redfish/v1")).unwrap();
         std::fs::write(source_dir.join("redfish/v1/index.json"), r#"{"Name":"r","TrapCommunity":"public"}"#)
             .unwrap();

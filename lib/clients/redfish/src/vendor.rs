@@ -16,7 +16,7 @@ pub(crate) fn standard_status(fields: &Map<String, Value>, id: &str, field: &str
         return None;
     }
     // Such as `CacheModuleStatus: {Health: …}`.
-    let health = fields.get("Health").filter(|_| field.ends_with("Status"));
+    let health = if field.ends_with("Status") { fields.get("Health") } else { None };
     let verdict = VERDICT_FIELDS.iter().filter_map(|name| fields.get(*name)).chain(health);
     verdict
         .max_by_key(|verdict| parse_health(verdict))

@@ -146,7 +146,7 @@ impl<'a> Walk<'a> {
     pub(crate) fn follow(&mut self, parent: &Value, name: &str) -> Option<Value> {
         let field = &parent[name];
         if field.is_null() || !is_link(field) {
-            return field.is_object().then(|| field.clone());
+            return if field.is_object() { Some(field.clone()) } else { None };
         }
         resource_path(field).and_then(|path| self.get(path))
     }
@@ -165,7 +165,13 @@ impl<'a> Walk<'a> {
         let field = &parent[name];
         let first_page = match resource_path(field) {
             Some(path) if is_link(field) => self.get_expanded(path, 1),
-            _ => field.is_object().then(|| field.clone()),
+            _ => {
+                if field.is_object() {
+                    Some(field.clone())
+                } else {
+                    None
+                }
+            }
         };
         let mut members = Vec::new();
         let mut paths = BTreeSet::new();
@@ -230,7 +236,10 @@ impl<'a> Walk<'a> {
     }
 
     pub(crate) fn get_expanded(&mut self, path: &str, levels: u64) -> Option<Value> {
-        let Some(expand) = self.expand.filter(|_| self.report.fatal_error.is_none()) else {
+        if self.report.fatal_error.is_some() {
+            return self.get(path);
+        }
+        let Some(expand) = self.expand else {
             return self.get(path);
         };
         match self.fetch(&format!("{path}?{}", expand.query(levels.min(expand.max_levels)))) {
@@ -253,7 +262,7 @@ impl<'a> Walk<'a> {
             let fetch = |path: &&str| match &fatal_error {
                 Some(error) => Err(error.clone()),
                 None => self.fetch(path).inspect_err(|error| {
-                    fatal_error = is_fatal(error).then(|| error.clone());
+                    fatal_error = if is_fatal(error) { Some(error.clone()) } else { None };
                 }),
             };
             return paths.iter().map(fetch).collect();

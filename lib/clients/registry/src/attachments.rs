@@ -115,7 +115,7 @@ fn layout_attachments(
             let (prefix, suffix) = name.split_once('.')?;
             prefix.replacen('-', ":", 1).parse::<Digest>().ok().filter(|_| TAG_SUFFIXES.contains(&suffix))
         });
-        let tag = name.filter(|_| tagged_subject.is_some());
+        let tag = if tagged_subject.is_some() { name } else { None };
         // Another image in the layout may be incomplete, which does not concern this one.
         let subject = tagged_subject
             .or_else(|| Some(Manifest::parse(&image.read_document(&entry).ok()?).ok()?.subject?.digest));

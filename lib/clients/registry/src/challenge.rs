@@ -46,7 +46,9 @@ impl Challenge {
         if !scheme.eq_ignore_ascii_case("bearer") {
             return None;
         }
-        let (mut realm, mut service, mut scope) = (None, None, None);
+        let mut realm = None;
+        let mut service = None;
+        let mut scope = None;
         while let Some((name, value, after)) = parse_parameter(rest) {
             match name.to_ascii_lowercase().as_str() {
                 "realm" => realm = Some(value),

@@ -82,14 +82,15 @@ impl Endpoint {
     pub(crate) fn set_api_path(&mut self, path: &str) -> bool {
         let path = format!("/{path}/");
         let Some((root, namespace)) = path.split_once("/v2/") else { return false };
-        (self.api_path, self.namespace) = (format!("{root}/v2/"), namespace.to_owned());
+        self.api_path = format!("{root}/v2/");
+        namespace.clone_into(&mut self.namespace);
         true
     }
 
     /// Whether this is the registry of that name itself, and not a mirror of it.
     pub(crate) fn is_origin_of(&self, registry: &str) -> bool {
         let default_port = if self.is_plain_http { ":80" } else { ":443" };
-        let normalize = |name: &str| match name.strip_suffix(default_port).unwrap_or(name) {
+        let normalize = |name: &str| match name.trim_suffix(default_port) {
             "registry-1.docker.io" | "index.docker.io" => "docker.io".to_owned(),
             name => name.to_ascii_lowercase(),
         };
@@ -140,7 +141,10 @@ impl Mirror {
     /// Returns the mirror's `HOST[:PORT][/PATH]`; `None` if its API is not at `/v2/`.
     pub fn location(&self) -> Option<String> {
         let Endpoint { authority, namespace, api_path, .. } = &self.endpoint;
-        (api_path == "/v2/").then(|| format!("{authority}/{namespace}").trim_end_matches('/').to_owned())
+        if api_path != "/v2/" {
+            return None;
+        }
+        Some(format!("{authority}/{namespace}").trim_end_matches('/').to_owned())
     }
 
     /// Whether the mirror's address starts with `http://`.

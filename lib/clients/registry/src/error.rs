@@ -121,11 +121,13 @@ impl Fault for Error {
     }
 
     fn hint(&self) -> Option<String> {
-        match self {
-            _ if self.is_withheld() => Some(
+        if self.is_withheld() {
+            return Some(
                 "a rule of the project forbids this: immutable tags, or only signed or scanned images"
                     .to_owned(),
-            ),
+            );
+        }
+        match self {
             // The general advice, to write http://, does not apply to the name of an image.
             Self::Request { source, .. } if is_plain_http_server(source) => {
                 Some("if the registry has no TLS, name it with --plain-http HOST".to_owned())

@@ -117,7 +117,8 @@ fn parse_host(
                 let has = |wanted: &str| {
                     names.is_empty() || names.iter().any(|name| name.eq_ignore_ascii_case(wanted))
                 };
-                (endpoint.can_pull, endpoint.can_resolve) = (has("pull"), has("resolve"));
+                endpoint.can_pull = has("pull");
+                endpoint.can_resolve = has("resolve");
             }
             "header" => {
                 for (name, values) in table(key, item)?.iter() {

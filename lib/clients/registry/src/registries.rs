@@ -113,7 +113,7 @@ fn reference_text(location: &ImageLocation) -> Option<&str> {
     let (registry, _) = text.split_once('/')?;
     let has_registry =
         registry == "localhost" || (registry.contains(['.', ':']) && !registry.starts_with('.'));
-    (has_registry && location.resolve_transport().is_err()).then_some(text)
+    if has_registry && location.resolve_transport().is_err() { Some(text) } else { None }
 }
 
 #[cfg(test)]

@@ -128,7 +128,8 @@ impl Remote {
         }
         // A registry that allows an anonymous version check may still challenge a repository request later.
         let Some(challenge) = challenge else { return Ok(None) };
-        let (name, config) = (&self.host.endpoint.authority, &self.host.config);
+        let name = &self.host.endpoint.authority;
+        let config = &self.host.config;
         let login = config
             .logins
             .lookup(name, &self.name, config.stall_timeout)
@@ -377,7 +378,7 @@ impl DeclaredType {
 /// Extracts the URL of the next page from a `Link` header: `</v2/…>; rel="next"`.
 fn next_page_url(link: &str) -> Option<&str> {
     let (target, parameters) = link.trim().strip_prefix('<')?.split_once('>')?;
-    parameters.replace('"', "").contains("rel=next").then_some(target)
+    if parameters.replace('"', "").contains("rel=next") { Some(target) } else { None }
 }
 
 #[cfg(test)]

@@ -205,7 +205,8 @@ impl Repository {
         // With mirrors, a retry asks all servers again, so that one that is down delays no other.
         let max_attempts = if self.routes.len() == 1 { self.config.max_attempts } else { 1 };
         let host = route.host.connect(max_attempts)?;
-        let mirrored = (!host.endpoint.is_origin_of(&self.registry)).then(|| self.registry.clone());
+        let mirrored =
+            if host.endpoint.is_origin_of(&self.registry) { None } else { Some(self.registry.clone()) };
         Ok(route
             .remote
             .get_or_init(|| Remote::new(host, &route.name, self.permission, mirrored, max_attempts)))
@@ -246,7 +247,8 @@ impl Repository {
             Lookup::Listing if *index == last => (route.host.is_down(), false),
             _ => (route.host.is_down(), true),
         });
-        let (mut origin_error, mut is_retryable) = (None, false);
+        let mut origin_error = None;
+        let mut is_retryable = false;
         for (index, route) in routes {
             match self.connect(route).and_then(|remote| request(remote, route)) {
                 Ok(None) if index != last => {}

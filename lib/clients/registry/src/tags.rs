@@ -37,6 +37,6 @@ impl Remote {
         };
         tags.sort_unstable();
         tags.dedup();
-        Ok(exists.then_some(tags))
+        Ok(if exists { Some(tags) } else { None })
     }
 }

@@ -55,17 +55,21 @@ fn first_times(
 #[test]
 fn rejects_a_manifest_with_the_wrong_digest() {
     let mock = MockRegistry::new(|request, _| {
-        request.path.contains("/manifests/").then(|| respond(200).with_body("{}"))
+        if request.path.contains("/manifests/") { Some(respond(200).with_body("{}")) } else { None }
     });
     let requested_digest = Digest::sha256(b"{ }");
     let error = open_repository(&mock).manifest(requested_digest.as_str()).unwrap_err();
     assert!(matches!(error, Error::DigestMismatch { expected, .. } if expected == requested_digest));
     let wrong_header = MockRegistry::new(move |request, _| {
-        request.path.contains("/manifests/").then(|| {
-            respond(200)
-                .with_header("docker-content-digest", Digest::sha256(b"x").to_string())
-                .with_body("{}")
-        })
+        if request.path.contains("/manifests/") {
+            Some(
+                respond(200)
+                    .with_header("docker-content-digest", Digest::sha256(b"x").to_string())
+                    .with_body("{}"),
+            )
+        } else {
+            None
+        }
     });
     assert_eq!(open_repository(&wrong_header).manifest("1").unwrap_err().code(), "digest_mismatch");
 }
@@ -129,14 +133,14 @@ fn rejects_a_blob_with_the_wrong_size_or_content() {
         read_verified(&open_repository(&wrong_size), &blob).unwrap_err().to_string().contains("instead of 5")
     );
     let wrong_content = MockRegistry::new(|request, _| {
-        request.path.contains("sha256").then(|| respond(200).with_body("HELLO"))
+        if request.path.contains("sha256") { Some(respond(200).with_body("HELLO")) } else { None }
     });
     assert_eq!(read_verified(&open_repository(&wrong_content), &blob).unwrap_err().code(), "digest_mismatch");
     // Without a length, the body could be endless.
     let endless_registry = MockRegistry::new(|request, _| {
         let head = "HTTP/1.1 200 .\r\ntransfer-encoding: chunked\r\n\r\n".to_owned();
         let body = "5\r\nhello\r\n".repeat(1000).into_bytes();
-        request.path.contains("sha256").then_some(Reply::Truncated { head, body })
+        if request.path.contains("sha256") { Some(Reply::Truncated { head, body }) } else { None }
     });
     assert_eq!(read_verified(&open_repository(&endless_registry), &blob).unwrap(), b"hello");
 }
@@ -145,7 +149,7 @@ fn rejects_a_blob_with_the_wrong_size_or_content() {
 fn does_not_send_credentials_to_a_redirect_target() {
     let store = MockRegistry::new(|request, _| {
         let status = if request.header("authorization").is_some() { 400 } else { 200 };
-        request.path.contains("bucket").then(|| respond(status).with_body("hello"))
+        if request.path.contains("bucket") { Some(respond(status).with_body("hello")) } else { None }
     });
     let location = format!("http://{}/bucket", store.address);
     let mock = MockRegistry::new(move |request, _| match request.header("authorization") {
@@ -167,7 +171,11 @@ fn follows_a_manifest_redirect() {
     store.state().manifests.insert("1".to_owned(), (media_type::MANIFEST.to_owned(), b"{}".to_vec()));
     let location = format!("http://{}/v2/team/app/manifests/1", store.address);
     let mock = MockRegistry::new(move |request, _| {
-        request.path.contains("/manifests/").then(|| respond(307).with_header("location", &location))
+        if request.path.contains("/manifests/") {
+            Some(respond(307).with_header("location", &location))
+        } else {
+            None
+        }
     });
     let repository = open_repository(&mock);
     assert_eq!(repository.digest("1").unwrap(), Some(Digest::sha256(b"{}")));
@@ -177,8 +185,11 @@ fn follows_a_manifest_redirect() {
 #[test]
 fn stops_a_redirect_loop() {
     let mock = MockRegistry::new(|request, _| {
-        (request.path.contains("sha256") || request.path.contains("/manifests/"))
-            .then(|| respond(302).with_header("location", "?again"))
+        if request.path.contains("sha256") || request.path.contains("/manifests/") {
+            Some(respond(302).with_header("location", "?again"))
+        } else {
+            None
+        }
     });
     assert!(open_repository(&mock).digest("1").unwrap_err().to_string().contains("redirects too often"));
     let error =
@@ -235,7 +246,11 @@ fn caches_a_token_and_renews_it_after_expiry() {
 fn caches_credentials_after_a_repository_challenge() {
     let mock = MockRegistry::new(|request, _| {
         let needs_auth = request.header("authorization").is_none() && request.path != "/v2/";
-        needs_auth.then(|| respond(401).with_header("www-authenticate", "Basic realm=\"x\""))
+        if needs_auth {
+            Some(respond(401).with_header("www-authenticate", "Basic realm=\"x\""))
+        } else {
+            None
+        }
     });
     let mut config = mock.config();
     config.logins.add(&mock.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
@@ -258,14 +273,22 @@ fn gives_up_when_every_token_is_rejected() {
 fn retries_a_busy_registry_after_the_requested_delay() {
     let busy_fault = || {
         first_times(2, |request: &mut MockRequest, _: &mut RegistryState| {
-            request.path.contains("manifests").then(|| respond(429).with_header("retry-after", "0"))
+            if request.path.contains("manifests") {
+                Some(respond(429).with_header("retry-after", "0"))
+            } else {
+                None
+            }
         })
     };
     let mock = MockRegistry::new(busy_fault());
     assert!(open_repository(&mock).digest("1").unwrap().is_none());
     assert_eq!(mock.request_count("manifests"), 3);
     let mock = MockRegistry::new(|request, _| {
-        request.path.contains("manifests").then(|| respond(503).with_header("retry-after", "3600"))
+        if request.path.contains("manifests") {
+            Some(respond(503).with_header("retry-after", "3600"))
+        } else {
+            None
+        }
     });
     // An hour exceeds the deadline, so the client does not wait.
     let error = open_repository(&mock).digest("1").unwrap_err();
@@ -275,7 +298,10 @@ fn retries_a_busy_registry_after_the_requested_delay() {
 #[test]
 fn resumes_an_interrupted_upload_at_the_reported_offset() {
     let mock = MockRegistry::new(first_times(2, |request, state| {
-        let body = (request.method == "PATCH").then(|| request.body(500_000))?;
+        if request.method != "PATCH" {
+            return None;
+        }
+        let body = request.body(500_000);
         state.uploads[0].extend(body);
         Some(Reply::Truncated { head: String::new(), body: Vec::new() })
     }));
@@ -329,7 +355,7 @@ fn restarts_a_discarded_upload_a_bounded_number_of_times() {
 fn uses_smaller_chunks_after_a_413() {
     let mock = MockRegistry::new(|request, _| {
         let length: usize = request.header("content-length").unwrap_or("0").parse().unwrap();
-        (length > 2_000_000).then(|| respond(413))
+        if length > 2_000_000 { Some(respond(413)) } else { None }
     });
     // The whole blob is rejected first; then the chunk size starts at 64 MiB and is halved.
     let content: Vec<u8> = content().iter().copied().cycle().take(3 << 20).collect();
@@ -339,10 +365,12 @@ fn uses_smaller_chunks_after_a_413() {
 #[test]
 fn does_not_commit_an_upload_with_a_wrong_reported_range() {
     let mock = MockRegistry::new(|request, _| {
-        (request.method == "PATCH").then(|| {
+        if request.method == "PATCH" {
             request.body(usize::MAX);
-            respond(202).with_header("location", "0").with_header("range", "0-99999999999")
-        })
+            Some(respond(202).with_header("location", "0").with_header("range", "0-99999999999"))
+        } else {
+            None
+        }
     });
     assert!(push_content(&open_repository(&mock), &content()).0.is_err());
     assert!(mock.state().blobs.is_empty());
@@ -371,10 +399,12 @@ fn rejects_endless_and_incomplete_pagination() {
     let list_referrers = |mock: &MockRegistry| open_repository(mock).referrers(&Digest::sha256(b"image"));
     let mock = MockRegistry::new(|request, _| {
         let number = request.query.len();
-        request.path.contains("referrers").then(|| {
+        if request.path.contains("referrers") {
             let next_link = format!("<?{}>; rel=\"next\"", "x".repeat(number.min(20) + 1));
-            respond(200).with_header("link", next_link).with_body(referrers_page(&["a"]))
-        })
+            Some(respond(200).with_header("link", next_link).with_body(referrers_page(&["a"])))
+        } else {
+            None
+        }
     });
     assert!(list_referrers(&mock).is_err());
     let mock = MockRegistry::new(|request, _| match (request.path.contains("referrers"), &*request.query) {
@@ -389,9 +419,13 @@ fn rejects_endless_and_incomplete_pagination() {
     assert_eq!(list_referrers(&mock).unwrap().len(), 2);
     let mock = MockRegistry::new(|request, _| {
         let is_first_page = request.path.contains("referrers") && request.query.is_empty();
-        is_first_page.then(|| {
-            respond(200).with_header("link", "<?last=a>; rel=\"next\"").with_body(referrers_page(&["a"]))
-        })
+        if is_first_page {
+            Some(
+                respond(200).with_header("link", "<?last=a>; rel=\"next\"").with_body(referrers_page(&["a"])),
+            )
+        } else {
+            None
+        }
     });
     assert!(list_referrers(&mock).is_err(), "an incomplete list is an error");
 }
@@ -400,7 +434,8 @@ fn rejects_endless_and_incomplete_pagination() {
 fn layout() -> (tempfile::TempDir, oci::ImageSource) {
     let directory = tempfile::tempdir().unwrap();
     let layout = Layout::create(directory.path()).unwrap();
-    let (config, layer) = (br#"{"rootfs":{"type":"layers","diff_ids":[]}}"#.to_vec(), content());
+    let config = br#"{"rootfs":{"type":"layers","diff_ids":[]}}"#.to_vec();
+    let layer = content();
     let manifest = Manifest {
         schema_version: 2,
         media_type: Some(media_type::MANIFEST.to_owned()),
@@ -449,9 +484,11 @@ fn pushes_an_image_once_with_its_tag_last() {
 fn detects_a_tag_with_another_digest_after_the_push() {
     let mock = MockRegistry::new(|request, _| {
         let is_tag = request.method == "HEAD" && request.path.ends_with("/manifests/1");
-        is_tag.then(|| {
-            respond(200).with_header("docker-content-digest", Digest::sha256(b"another").to_string())
-        })
+        if is_tag {
+            Some(respond(200).with_header("docker-content-digest", Digest::sha256(b"another").to_string()))
+        } else {
+            None
+        }
     });
     let (_directory, source) = layout();
     let push_result =
@@ -463,7 +500,7 @@ fn detects_a_tag_with_another_digest_after_the_push() {
 fn uses_the_fallback_tag_without_the_referrers_api() {
     // Some registries respond with 400, others with 404.
     let mock = MockRegistry::new(first_times(1, |request, _| {
-        request.path.contains("/referrers/").then(|| respond(400))
+        if request.path.contains("/referrers/") { Some(respond(400)) } else { None }
     }));
     let repository = open_repository(&mock);
     let image = Descriptor::from_content(media_type::MANIFEST, b"{}");
@@ -543,7 +580,11 @@ fn falls_back_to_the_default_page_size() {
 #[test]
 fn retries_a_throttled_tag_page() {
     let busy_fault = |request: &mut MockRequest, _: &mut RegistryState| {
-        request.query.contains("last=2").then(|| respond(429).with_header("retry-after", "0"))
+        if request.query.contains("last=2") {
+            Some(respond(429).with_header("retry-after", "0"))
+        } else {
+            None
+        }
     };
     let busy_fault = first_times(3, busy_fault);
     let mock =

@@ -37,7 +37,9 @@ fn open(origin: &MockRegistry, mirrors: &[&MockRegistry]) -> Repository {
 
 #[test]
 fn the_first_mirror_with_the_image_serves_it_without_the_registry() {
-    let (origin, first, second) = (empty(), empty(), with_manifest(empty(), "1", MANIFEST));
+    let origin = empty();
+    let first = empty();
+    let second = with_manifest(empty(), "1", MANIFEST);
     assert_eq!(open(&origin, &[&first, &second]).manifest("1").unwrap().unwrap().1, MANIFEST);
     assert_eq!(first.request_count("/manifests/1?ns=127.0.0.1%3A"), 1);
     assert_eq!(origin.request_count(""), 0);
@@ -67,8 +69,8 @@ fn only_the_registry_tells_that_an_image_does_not_exist() {
 
 #[test]
 fn a_mirror_that_is_down_is_asked_once_while_the_registry_works() {
-    let (origin, down) =
-        (with_manifest(empty(), "1", MANIFEST), MockRegistry::new(|_, _| Some(respond(503))));
+    let origin = with_manifest(empty(), "1", MANIFEST);
+    let down = MockRegistry::new(|_, _| Some(respond(503)));
     let repository = open(&origin, &[&down]);
     assert!(repository.manifest("1").unwrap().is_some() && repository.digest("1").unwrap().is_some());
     assert_eq!(down.request_count(""), 1);
@@ -78,8 +80,9 @@ fn a_mirror_that_is_down_is_asked_once_while_the_registry_works() {
 fn a_busy_mirror_is_retried_when_the_registry_is_out_of_reach() {
     let blocked = MockRegistry::new(|_, _| Some(respond(403)));
     let requests = AtomicUsize::new(0);
-    let busy =
-        MockRegistry::new(move |_, _| (requests.fetch_add(1, Ordering::SeqCst) == 0).then(|| respond(429)));
+    let busy = MockRegistry::new(move |_, _| {
+        if requests.fetch_add(1, Ordering::SeqCst) == 0 { Some(respond(429)) } else { None }
+    });
     let busy = with_manifest(busy, "1", MANIFEST);
     assert!(open(&blocked, &[&busy]).manifest("1").unwrap().is_some());
 }
@@ -91,7 +94,11 @@ fn a_download_that_breaks_continues_from_the_next_server() {
     origin.state().blobs.insert(blob.digest.to_string(), b"0123456789".to_vec());
     let breaking = MockRegistry::new(|request, _| {
         let head = "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\n".to_owned();
-        request.path.contains("/blobs/").then(|| Reply::Truncated { head, body: b"0123".to_vec() })
+        if request.path.contains("/blobs/") {
+            Some(Reply::Truncated { head, body: b"0123".to_vec() })
+        } else {
+            None
+        }
     });
     let mut content = Vec::new();
     let download = open(&origin, &[&empty(), &breaking]).blob(&blob, 0).unwrap();
@@ -104,7 +111,7 @@ fn a_download_that_breaks_continues_from_the_next_server() {
 fn tags_are_listed_by_the_registry_and_by_a_mirror_only_without_it() {
     let listing = |tags: &'static str| {
         MockRegistry::new(move |request, _| {
-            request.path.ends_with("/tags/list").then(|| respond(200).with_body(tags))
+            if request.path.ends_with("/tags/list") { Some(respond(200).with_body(tags)) } else { None }
         })
     };
     let mirror = listing(r#"{"tags":["1"]}"#);
@@ -115,7 +122,8 @@ fn tags_are_listed_by_the_registry_and_by_a_mirror_only_without_it() {
 
 #[test]
 fn a_push_asks_no_mirror() {
-    let (origin, mirror) = (empty(), with_manifest(empty(), "1", MANIFEST));
+    let origin = empty();
+    let mirror = with_manifest(empty(), "1", MANIFEST);
     let repository = open_with(config(&origin, &[&mirror]), &origin, Permission::Push);
     assert_eq!(repository.digest("1").unwrap(), None);
     repository.push_bytes(&Descriptor::from_content(media_type::LAYER, b"x"), b"x").unwrap();
@@ -134,7 +142,9 @@ fn each_server_gets_only_its_own_login() {
             None
         })
     };
-    let (origin, anonymous, known) = (with_manifest(closed(), "1", MANIFEST), closed(), closed());
+    let origin = with_manifest(closed(), "1", MANIFEST);
+    let anonymous = closed();
+    let known = closed();
     let mut config = config(&origin, &[&anonymous, &known]);
     config.logins.add(&origin.name(), Login::Token("for-the-registry".into()));
     config.logins.add(&known.name(), Login::Token("for-the-mirror".into()));

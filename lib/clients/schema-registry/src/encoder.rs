@@ -26,7 +26,8 @@ impl SchemaFile {
     /// # Errors
     /// Fails if a file cannot be read or is not a valid schema.
     pub fn read(path: &Path) -> Result<Self, FailureReason> {
-        let (text, mut imports) = (read_text(path)?, Vec::new());
+        let text = read_text(path)?;
+        let mut imports = Vec::new();
         let is_protobuf = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("proto"));
         if is_protobuf {
             read_imports(path, &text, &mut Vec::new(), &mut imports)?;
@@ -71,7 +72,7 @@ impl SchemaFile {
             || protobuf::imports(text).unwrap_or_default().into_iter().filter_map(reference).collect();
         SchemaText {
             schema: text.to_owned(),
-            schema_type: is_protobuf.then_some(self.schema_type),
+            schema_type: if is_protobuf { Some(self.schema_type) } else { None },
             references: is_protobuf.then(references),
         }
     }

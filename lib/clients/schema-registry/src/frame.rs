@@ -56,7 +56,8 @@ mod tests {
         for (indexes, bytes) in [(&[0][..], &[0][..]), (&[1, 0], &[4, 2, 0]), (&[64], &[2, 0x80, 1])] {
             let framed = prefix(258, indexes);
             assert_eq!(framed, [&[0, 0, 0, 1, 2], bytes].concat());
-            let ((id, mut payload), mut read) = (split(&framed).unwrap(), Vec::new());
+            let (id, mut payload) = split(&framed).unwrap();
+            let mut read = Vec::new();
             read_indexes(&mut payload, &mut read).unwrap();
             assert_eq!((id, &read[..], payload), (258, indexes, &[][..]));
         }

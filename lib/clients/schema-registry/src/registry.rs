@@ -147,7 +147,8 @@ impl Registry {
     }
 
     pub(crate) fn compile(&self, id: u32, text: &SchemaText) -> Result<Codec, FailureReason> {
-        let (schema_type, mut references) = (text.schema_type.unwrap_or_default(), Vec::new());
+        let schema_type = text.schema_type.unwrap_or_default();
+        let mut references = Vec::new();
         if schema_type != SchemaType::Json {
             self.fetch_references(text, &mut HashSet::new(), &mut references)?;
         }

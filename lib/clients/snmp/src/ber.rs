@@ -113,7 +113,9 @@ pub(crate) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
         0x100..=0xffff => bytes.extend([0x82, length_bytes[6], length_bytes[7]]),
         _ => bytes.extend([0x84, length_bytes[4], length_bytes[5], length_bytes[6], length_bytes[7]]),
     }
-    parts.iter().for_each(|part| bytes.extend_from_slice(part));
+    for part in parts {
+        bytes.extend_from_slice(part);
+    }
     bytes
 }
 

@@ -55,7 +55,8 @@ impl Message {
     /// Fails if the message is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let mut message_reader = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
-        let (version, community) = (message_reader.read_integer()?, message_reader.read_octet_string()?);
+        let version = message_reader.read_integer()?;
+        let community = message_reader.read_octet_string()?;
         let body = match message_reader.read_any()? {
             (V1Trap::TAG, trap) => Body::V1Trap(V1Trap::decode(trap)?),
             (tag, pdu) => Body::Pdu(Pdu::decode(tag, pdu)?),
@@ -113,7 +114,9 @@ mod tests {
         });
         let trap = (any::<[u8; 4]>(), any::<u16>(), any::<u32>(), bindings());
         let trap = trap.prop_map(move |(address, specific, ticks, bindings)| {
-            let (enterprise, address, specific) = (oid(), address.into(), specific.into());
+            let enterprise = oid();
+            let address = address.into();
+            let specific = specific.into();
             Body::V1Trap(V1Trap {
                 enterprise,
                 agent_address: address,

@@ -97,9 +97,9 @@ impl FromStr for Oid {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        let arcs = text.strip_prefix('.').unwrap_or(text).split('.').map(|arc| {
+        let arcs = text.trim_prefix('.').split('.').map(|arc| {
             let is_digits = arc.bytes().all(|byte| byte.is_ascii_digit());
-            arc.parse().ok().filter(|_| is_digits)
+            if is_digits { arc.parse().ok() } else { None }
         });
         let arcs = arcs.collect::<Option<Vec<u32>>>();
         let is_valid = |n: &Vec<u32>| {

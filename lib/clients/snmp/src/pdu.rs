@@ -136,8 +136,8 @@ impl V1Trap {
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         let [generic, specific] = [self.generic.into(), self.specific.into()].map(encode_integer);
-        let (address, ticks) =
-            (Value::IpAddress(self.agent_address).encode(), Value::TimeTicks(self.uptime_ticks).encode());
+        let address = Value::IpAddress(self.agent_address).encode();
+        let ticks = Value::TimeTicks(self.uptime_ticks).encode();
         let parts = [
             &self.enterprise.encode(),
             &address,

@@ -176,7 +176,9 @@ macro_rules! with_hash {
 /// Starts an HMAC over the concatenated parts.
 fn hmac<D: EagerHash>(key: &[u8], parts: &[&[u8]]) -> Hmac<D> {
     let mut hmac = Hmac::<D>::new_from_slice(key).expect("HMAC takes a key of any length");
-    parts.iter().for_each(|part| hmac.update(part));
+    for part in parts {
+        hmac.update(part);
+    }
     hmac
 }
 
@@ -184,7 +186,9 @@ impl AuthProtocol {
     fn hash(self, parts: &[&[u8]]) -> Vec<u8> {
         fn digest<D: Digest>(parts: &[&[u8]]) -> Vec<u8> {
             let mut hash = D::new();
-            parts.iter().for_each(|part| hash.update(part));
+            for part in parts {
+                hash.update(part);
+            }
             hash.finalize().to_vec()
         }
         with_hash!(self, digest(parts))
@@ -301,7 +305,9 @@ where
 fn des_cbc(key: &[u8], salt: [u8; 8], data: &mut Vec<u8>, decrypt: bool) -> Option<()> {
     let cipher = des::Des::new_from_slice(key.get(..8)?).ok()?;
     let mut chain: [u8; 8] = key.get(8..16)?.try_into().ok()?;
-    chain.iter_mut().zip(salt).for_each(|(byte, salt)| *byte ^= salt);
+    for (byte, salt) in chain.iter_mut().zip(salt) {
+        *byte ^= salt;
+    }
     if decrypt && !data.len().is_multiple_of(8) {
         return None;
     }
@@ -311,10 +317,14 @@ fn des_cbc(key: &[u8], salt: [u8; 8], data: &mut Vec<u8>, decrypt: bool) -> Opti
         let input_block = block;
         if decrypt {
             cipher.decrypt_block(&mut block);
-            block.iter_mut().zip(chain).for_each(|(byte, chain_byte)| *byte ^= chain_byte);
+            for (byte, chain_byte) in block.iter_mut().zip(chain) {
+                *byte ^= chain_byte;
+            }
             chain = input_block.0;
         } else {
-            block.iter_mut().zip(chain).for_each(|(byte, chain_byte)| *byte ^= chain_byte);
+            for (byte, chain_byte) in block.iter_mut().zip(chain) {
+                *byte ^= chain_byte;
+            }
             cipher.encrypt_block(&mut block);
             chain = block.0;
         }

@@ -82,23 +82,20 @@ impl V3Message {
             return Err(Error("it has another version"));
         }
         let mut global_data = message_reader.read_tagged(ber::SEQUENCE)?;
-        let (id, _max_size) = (global_data.read_integer()?, global_data.read_integer::<i64>()?);
+        let id = global_data.read_integer()?;
+        let _max_size = global_data.read_integer::<i64>()?;
         let flags = global_data.read_tagged(ber::OCTET_STRING)?.bytes().first().copied().unwrap_or_default();
         if global_data.read_integer::<i64>()? != USM_SECURITY_MODEL {
             return Err(Error("unsupported security model"));
         }
         let mut security_parameters =
             message_reader.read_tagged(ber::OCTET_STRING)?.read_tagged(ber::SEQUENCE)?;
-        let (engine, boots, time) = (
-            security_parameters.read_octet_string()?,
-            security_parameters.read_integer()?,
-            security_parameters.read_integer()?,
-        );
+        let engine = security_parameters.read_octet_string()?;
+        let boots = security_parameters.read_integer()?;
+        let time = security_parameters.read_integer()?;
         let user = security_parameters.read_octet_string()?;
-        let (mac_range, salt) = (
-            security_parameters.read_tagged(ber::OCTET_STRING)?.range(),
-            security_parameters.read_octet_string()?,
-        );
+        let mac_range = security_parameters.read_tagged(ber::OCTET_STRING)?.range();
+        let salt = security_parameters.read_octet_string()?;
         let payload_range = match flags & PRIV_FLAG {
             0 => message_reader.range(),
             _ => message_reader.read_tagged(ber::OCTET_STRING)?.range(),
@@ -143,7 +140,8 @@ impl V3Message {
         if !self.is_signed() || keys.has_privacy() && !self.is_encrypted() {
             return Err(SecurityError::LevelTooLow);
         }
-        let (before_mac, after_mac) = (&bytes[..self.mac_range.start], &bytes[self.mac_range.end..]);
+        let before_mac = &bytes[..self.mac_range.start];
+        let after_mac = &bytes[self.mac_range.end..];
         if !keys.verify(&[before_mac, &keys.mac_placeholder(), after_mac], &bytes[self.mac_range.clone()]) {
             return Err(SecurityError::WrongDigest);
         }
@@ -165,7 +163,8 @@ impl V3Message {
 impl ScopedPdu {
     fn decode(bytes: &[u8]) -> Result<Self> {
         let mut pdu_reader = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
-        let (engine, context) = (pdu_reader.read_octet_string()?, pdu_reader.read_octet_string()?);
+        let engine = pdu_reader.read_octet_string()?;
+        let context = pdu_reader.read_octet_string()?;
         let (tag, pdu) = pdu_reader.read_any()?;
         Ok(Self { context_engine_id: engine, context_name: context, pdu: Pdu::decode(tag, pdu)? })
     }
@@ -175,7 +174,8 @@ impl ScopedPdu {
     pub fn seal(&self, header: &V3Header, keys: Option<&LocalizedKeys>, salt: [u8; 8]) -> Vec<u8> {
         let integer = |integer: i64| ber::encode_signed(ber::INTEGER, integer);
         let octets = |bytes: &[u8]| ber::encode(ber::OCTET_STRING, &[bytes]);
-        let (engine, context) = (octets(&self.context_engine_id), octets(&self.context_name));
+        let engine = octets(&self.context_engine_id);
+        let context = octets(&self.context_name);
         let mut payload = ber::encode(ber::SEQUENCE, &[&engine, &context, &self.pdu.encode()]);
         let mut flags = u8::from(keys.is_some()) * AUTH_FLAG;
         let clock = [header.engine_boots, header.engine_time];
@@ -258,7 +258,8 @@ mod tests {
 
     #[test]
     fn rejects_a_security_level_below_the_users() {
-        let (auth_priv, auth_only) = (keys("authpass", Some("privpass")), keys("authpass", None));
+        let auth_priv = keys("authpass", Some("privpass"));
+        let auth_only = keys("authpass", None);
         for weaker_keys in [None, Some(&auth_only)] {
             let bytes = scoped_pdu().seal(&header(), weaker_keys, [1; 8]);
             assert_eq!(

@@ -82,7 +82,7 @@ impl Value {
         let length = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let text = std::str::from_utf8(&bytes[..length]).ok()?;
         let is_printable = |c: char| !c.is_control() || matches!(c, '\n' | '\r' | '\t');
-        text.chars().all(is_printable).then_some(text)
+        if text.chars().all(is_printable) { Some(text) } else { None }
     }
 
     /// Decodes a value. One that does not fit its type is opaque, so that it does not spoil its message.

@@ -33,7 +33,7 @@ pub fn destination_args(host: &HostEntry, config: Option<&Path>) -> Vec<OsString
         return vec!["-F".into(), file.into(), "--".into(), ssh.host.as_ref().unwrap_or(&host.name).into()];
     }
     // The default port must not override that of the configuration.
-    let port = (ssh.host.is_none() || ssh.port != 22).then(|| ssh.port.to_string());
+    let port = if ssh.host.is_none() || ssh.port != 22 { Some(ssh.port.to_string()) } else { None };
     let options = [("-F", &ssh.config), ("-p", &port), ("-l", &ssh.user), ("-i", &ssh.key)];
     let options =
         options.into_iter().filter_map(|(option, value)| Some([option.into(), value.as_ref()?.into()]));

@@ -13,7 +13,10 @@ pub fn quote_parameter(text: &str) -> Option<String> {
 }
 
 fn quoted(text: &str) -> Option<String> {
-    (!text.ends_with('\\')).then(|| format!("\"{}\"", text.replace('"', "\\\"")))
+    if text.ends_with('\\') {
+        return None;
+    }
+    Some(format!("\"{}\"", text.replace('"', "\\\"")))
 }
 
 /// A text template whose `{name}` placeholders stand for fields of a record. `{{name}}` is the text `{name}`.
@@ -30,7 +33,8 @@ impl FromStr for Template {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (mut segments, mut unparsed_text) = (Vec::new(), text);
+        let mut segments = Vec::new();
+        let mut unparsed_text = text;
         while let Some((before, after)) = unparsed_text.split_once('{') {
             segments.push(Segment::Text(before.to_owned()));
             let (name, rest) = after.split_once('}').ok_or_else(|| format!("`{text}` lacks a `}}`"))?;
@@ -93,7 +97,7 @@ impl FromStr for KeyTemplate {
         let parameter_list =
             rest.strip_suffix(']').ok_or_else(|| format!("`{text}` lacks a `]` at its end"))?;
         let parameters = parameter_list.split(',').map(|parameter| {
-            let in_quotes = parameter.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+            let in_quotes = parameter.strip_circumfix('"', '"');
             Ok((in_quotes.unwrap_or(parameter).parse()?, in_quotes.is_some()))
         });
         let parameters = parameters.collect::<Result<_, String>>()?;

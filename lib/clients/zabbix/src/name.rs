@@ -14,7 +14,7 @@ impl DistinguishedName {
     pub(crate) fn from_x509(name: &X509NameRef) -> Self {
         let attributes = name.entries().map(|entry| {
             let nid = entry.object().nid();
-            let short_name = nid.short_name().ok().filter(|_| nid != Nid::UNDEF);
+            let short_name = if nid == Nid::UNDEF { None } else { nid.short_name().ok() };
             let value = entry.data().to_string().unwrap_or_default();
             (short_name.map_or_else(|| entry.object().to_string(), str::to_owned), value)
         });
@@ -86,7 +86,9 @@ impl fmt::Display for DistinguishedName {
                     '"' | '+' | ',' | ';' | '<' | '>' | '\\' => write!(f, "\\{c}")?,
                     // The name comes from the server, and is printed to a terminal and inside shell quotes.
                     c if c.is_control() || c == '\'' => {
-                        c.to_string().bytes().try_for_each(|byte| write!(f, "\\{byte:02X}"))?;
+                        for byte in c.to_string().bytes() {
+                            write!(f, "\\{byte:02X}")?;
+                        }
                     }
                     c => write!(f, "{c}")?,
                 }

@@ -5,7 +5,8 @@ const BLANKS: [char; 2] = [' ', '\t'];
 /// Splits a line into `count` fields. An unquoted last field is the rest of the line. Returns `None` if the line
 /// has fewer or more fields, or an open quote.
 pub fn split_fields(line: &str, count: usize) -> Option<Vec<String>> {
-    let (mut fields, mut rest) = (Vec::new(), line.trim_end_matches('\r'));
+    let mut fields = Vec::new();
+    let mut rest = line.trim_end_matches('\r');
     while fields.len() < count {
         rest = Some(rest.trim_start_matches(BLANKS)).filter(|rest| !rest.is_empty())?;
         let (field, tail) = match rest.strip_prefix('"') {
@@ -16,17 +17,21 @@ pub fn split_fields(line: &str, count: usize) -> Option<Vec<String>> {
         fields.push(field);
         rest = tail;
     }
-    rest.trim_matches(BLANKS).is_empty().then_some(fields)
+    if rest.trim_matches(BLANKS).is_empty() { Some(fields) } else { None }
 }
 
 /// Reads up to the closing quote, and returns the text and the rest. Other backslashes stay.
 fn unquote(quoted: &str) -> Option<(String, &str)> {
-    let (mut text, mut chars) = (String::new(), quoted.chars());
+    let mut text = String::new();
+    let mut chars = quoted.chars();
     loop {
         match chars.next()? {
             '"' => {
-                return (chars.as_str().is_empty() || chars.as_str().starts_with(BLANKS))
-                    .then_some((text, chars.as_str()));
+                return if chars.as_str().is_empty() || chars.as_str().starts_with(BLANKS) {
+                    Some((text, chars.as_str()))
+                } else {
+                    None
+                };
             }
             '\\' => match chars.next()? {
                 'n' => text.push('\n'),

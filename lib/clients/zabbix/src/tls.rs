@@ -59,7 +59,8 @@ impl Tls {
         let mut builder = SslConnector::builder(SslMethod::tls_client())?;
         match self {
             Self::Psk { identity, key } => {
-                let (identity, key) = (identity.clone(), key.clone());
+                let identity = identity.clone();
+                let key = key.clone();
                 builder.set_verify(SslVerifyMode::NONE);
                 builder.set_max_proto_version(Some(SslVersion::TLS1_2))?;
                 builder.set_cipher_list(PSK_CIPHERS)?;
@@ -85,9 +86,9 @@ impl Tls {
                     let mut store = X509StoreBuilder::new()?;
                     // Any certificate of the file is trusted, not only a root.
                     store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
-                    X509::stack_from_pem(pem)?
-                        .into_iter()
-                        .try_for_each(|certificate| store.add_cert(certificate))?;
+                    for certificate in X509::stack_from_pem(pem)? {
+                        store.add_cert(certificate)?;
+                    }
                     builder.set_cert_store(store.build());
                 }
                 if let Some(pem) = client_identity {
@@ -95,7 +96,9 @@ impl Tls {
                     if let Some(leaf) = chain.next() {
                         builder.set_certificate(&leaf)?;
                     }
-                    chain.try_for_each(|certificate| builder.add_extra_chain_cert(certificate))?;
+                    for certificate in chain {
+                        builder.add_extra_chain_cert(certificate)?;
+                    }
                     let private_key = PKey::private_key_from_pem(pem)?;
                     builder.set_private_key(&private_key)?;
                 }

@@ -67,8 +67,8 @@ impl ServiceClient {
     pub fn custom_endpoint(&self) -> Option<String> {
         let url = self.options().endpoint.as_ref()?.trim_end_matches('/').to_ascii_lowercase();
         let default_port = if url.starts_with("https:") { ":443" } else { ":80" };
-        let url = url.strip_suffix(default_port).unwrap_or(&url);
-        (!Partition::is_aws_url(url)).then(|| url.to_owned())
+        let url = url.trim_suffix(default_port);
+        if Partition::is_aws_url(url) { None } else { Some(url.to_owned()) }
     }
 
     /// Returns the ID of the credentials' account; `None` if STS does not respond, as in a VPC without an STS
@@ -122,7 +122,8 @@ impl ServiceClient {
         list_field: &str,
     ) -> ApiResult<Vec<T>> {
         let (response_token, request_token) = self.service.pagination_fields();
-        let (mut body, mut items) = (body.clone(), Vec::new());
+        let mut body = body.clone();
+        let mut items = Vec::new();
         loop {
             let page = self.call(operation, &body)?;
             items.append(&mut aws::parse_optional_field(operation, &page, list_field)?);

@@ -151,7 +151,8 @@ impl AwsArgs {
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let config = SharedConfig::load(variables, self.credentials_file.as_deref())
             .context("reading the AWS settings")?;
-        let (http, request_timeout) = (self.http_options(&config)?, self.request_timeout.into());
+        let http = self.http_options(&config)?;
+        let request_timeout = self.request_timeout.into();
         let mut region = match &self.region {
             Some(region) => Some(region.clone()),
             None => config.region().context(REGION_CONTEXT)?.map(str::to_owned),
@@ -165,9 +166,10 @@ impl AwsArgs {
         if region.is_none() && is_required {
             region = aws::instance_region(&config, request_timeout).context(REGION_CONTEXT)?;
         }
-        let region = region.or_else(|| (!is_required).then(|| "us-east-1".to_owned())).ok_or_else(|| {
-            Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION")
-        })?;
+        let region =
+            region.or_else(|| if is_required { None } else { Some("us-east-1".to_owned()) }).ok_or_else(
+                || Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION"),
+            )?;
         let variant = config.endpoint_variant();
         let options = Options { credentials, region, endpoint: None, variant, http, request_timeout };
         Ok(Session { config, options })
@@ -175,7 +177,9 @@ impl AwsArgs {
 
     fn http_options(&self, config: &SharedConfig) -> Result<http_client::Options> {
         let mut options = self.tls.client_options(&self.proxy)?;
-        if let Some(path) = config.ca_bundle().filter(|_| !self.tls.has_trust()) {
+        if let Some(path) = config.ca_bundle()
+            && !self.tls.has_trust()
+        {
             options.trust =
                 Trust::ca_file(&path).context("reading AWS_CA_BUNDLE or the profile's ca_bundle")?;
         }

@@ -67,7 +67,7 @@ impl ShipperArgs {
         let default_bytes = DEFAULT_SPOOL_BYTES.max(self.into.roll_bytes.bytes.saturating_mul(16));
         let buffering = Buffering {
             max_bytes: self.max_spool_bytes.map_or(default_bytes, |size| size.bytes),
-            report_retry: is_endless.then_some(report_retry),
+            report_retry: if is_endless { Some(report_retry) } else { None },
         };
         self.into.open_with(state, lock, source, stop, Some(buffering))
     }
@@ -87,8 +87,10 @@ impl IntoArgs {
     /// With `accepts_gaps`, lets the commands continue although their target lacks earlier batches.
     #[must_use]
     pub fn accepting_gaps(mut self, accepts_gaps: bool) -> Self {
-        for command in self.commands.iter_mut().filter(|_| accepts_gaps) {
-            command.set_variable(cli::ACCEPT_GAPS_VARIABLE, "1");
+        if accepts_gaps {
+            for command in &mut self.commands {
+                command.set_variable(cli::ACCEPT_GAPS_VARIABLE, "1");
+            }
         }
         self
     }

@@ -53,7 +53,8 @@ impl ManifestArgs {
     }
 
     fn read_with(&self, read: impl Fn(&Input) -> Result<String>) -> Result<Vec<ManifestFile>> {
-        let (mut manifest_files, mut names) = (Vec::new(), HashSet::new());
+        let mut manifest_files = Vec::new();
+        let mut names = HashSet::new();
         for input in &self.files {
             let inputs = match input {
                 Input::File(path) if path.is_dir() => manifests_below(path)?,
@@ -76,7 +77,8 @@ impl ManifestArgs {
 /// Lists the YAML and JSON files below a directory, sorted by path.
 fn manifests_below(directory: &Path) -> Result<Vec<Input>> {
     let context = format!("reading {}", directory.display());
-    let (mut manifest_paths, mut pending_dirs) = (Vec::new(), vec![directory.to_owned()]);
+    let mut manifest_paths = Vec::new();
+    let mut pending_dirs = vec![directory.to_owned()];
     while let Some(directory) = pending_dirs.pop() {
         for entry in fs::read_dir(&directory).context(&context)? {
             let entry = entry.context(&context)?;
@@ -100,7 +102,7 @@ fn manifests_below(directory: &Path) -> Result<Vec<Input>> {
 impl ManifestFile {
     /// Returns the content without a byte order mark.
     pub fn body(&self) -> &str {
-        self.content.strip_prefix('\u{feff}').unwrap_or(&self.content)
+        self.content.trim_prefix('\u{feff}')
     }
 
     /// Returns the path of the file; `None` for standard input.
@@ -119,16 +121,21 @@ impl ManifestFile {
         };
         yaml::manifests::edit_protection(self.body()).or_else(|| {
             let reason = "an edit would invalidate the signature file next to it";
-            self.path()
-                .is_some_and(has_signature)
-                .then_some((reason, "remove the signature, edit, and sign again"))
+            if self.path().is_some_and(has_signature) {
+                Some((reason, "remove the signature, edit, and sign again"))
+            } else {
+                None
+            }
         })
     }
 
     /// Returns an edit that replaces the body and keeps any byte order mark; `None` if the body is unchanged.
     pub fn edit(&self, body: &str) -> Option<FileEdit<'_>> {
         let bom = &self.content[..self.content.len() - self.body().len()];
-        (body != self.body()).then(|| FileEdit { original: self, new_content: format!("{bom}{body}") })
+        if body == self.body() {
+            return None;
+        }
+        Some(FileEdit { original: self, new_content: format!("{bom}{body}") })
     }
 }
 
@@ -144,7 +151,9 @@ pub struct FileEdit<'t> {
 /// # Errors
 /// Fails if standard output cannot be written.
 pub fn plan(edits: &[FileEdit], out: &mut Out) -> Result {
-    edits.iter().try_for_each(|edit| edit.emit_change(out))?;
+    for edit in edits {
+        edit.emit_change(out)?;
+    }
     Ok(Answer::from(edits.is_empty()))
 }
 

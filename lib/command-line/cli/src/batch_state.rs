@@ -60,10 +60,8 @@ impl BatchState {
     ) -> Result<(Self, Option<Vec<u8>>)> {
         let mut next_path = path.as_os_str().to_owned();
         next_path.push(".next");
-        let (next_path, lock) = (
-            PathBuf::from(next_path),
-            files::Lock::acquire_sidecar(path).context("locked: locking a state")?,
-        );
+        let next_path = PathBuf::from(next_path);
+        let lock = files::Lock::acquire_sidecar(path).context("locked: locking a state")?;
         let load = |file: &Path| {
             let state = read_state(file).and_then(|state| match state {
                 Some((saved_batch, _)) if saved_batch.stream != batch.stream => {
@@ -76,7 +74,8 @@ impl BatchState {
             });
             state.or_else(|error| recover(file, error).map(|()| None))
         };
-        let (pending_state, committed_state) = (load(&next_path)?, load(path)?);
+        let pending_state = load(&next_path)?;
+        let committed_state = load(path)?;
         let is_acknowledged = pending_state.as_ref().is_some_and(|(saved_batch, _)| saved_batch != batch);
         if is_acknowledged {
             std::fs::rename(&next_path, path).context(RESUME_CONTEXT)?;
@@ -143,7 +142,9 @@ mod tests {
         ] {
             let (state, loaded_state) = BatchState::open(&path, &batch(number)).unwrap();
             assert_eq!(loaded_state.as_deref(), before.map(str::as_bytes), "batch {number}");
-            after.into_iter().for_each(|after| state.save(after.as_bytes()).unwrap());
+            if let Some(after) = after {
+                state.save(after.as_bytes()).unwrap();
+            }
         }
         let other_stream_batch = BatchId { stream: "t".to_owned(), number: 5 };
         assert_eq!(BatchState::open(&path, &other_stream_batch).unwrap_err().status(), 2);

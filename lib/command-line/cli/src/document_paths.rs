@@ -44,7 +44,8 @@ impl Input {
             return path.to_owned();
         };
         let is_missing = |file: &Path| file.try_exists().is_ok_and(|exists| !exists);
-        let (has_beside, has_working) = (!is_missing(&beside), Path::new(path).exists());
+        let has_beside = !is_missing(&beside);
+        let has_working = Path::new(path).exists();
         if !has_beside && !has_working {
             return path.to_owned();
         }
@@ -96,6 +97,9 @@ impl Input {
         let (_, reads) = crate::message::tool_and_input_records()?;
         let is_typed = matches!(self, Self::Stdin) && std::io::IsTerminal::is_terminal(&std::io::stdin());
         let path = PathBuf::from(default_platform());
-        (is_typed && matches!(reads, [("platform", _), ..]) && path.is_file()).then_some(Self::File(path))
+        if !is_typed || !matches!(reads, [("platform", _), ..]) || !path.is_file() {
+            return None;
+        }
+        Some(Self::File(path))
     }
 }

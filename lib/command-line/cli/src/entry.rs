@@ -103,8 +103,11 @@ fn parse_and_run<A: Parser>(
         return print_text(&generated_text);
     }
     // Arguments can be added only before a command has parsed anything.
-    let unbuilt =
-        argv.iter().any(|arg| arg == "-h" || arg == "--help" || arg == "help").then(|| command.clone());
+    let unbuilt = if argv.iter().any(|arg| arg == "-h" || arg == "--help" || arg == "help") {
+        Some(command.clone())
+    } else {
+        None
+    };
     let matches = match command.try_get_matches_from_mut(&argv) {
         Ok(matches) => matches,
         Err(error) if error.kind() == ErrorKind::DisplayVersion => {

@@ -20,7 +20,7 @@ pub(crate) fn parse_blocks(source: &str) -> Vec<Block<'_>> {
     let mut lines = source
         .lines()
         .map_while(|line| line.strip_prefix("//!"))
-        .map(|line| line.strip_prefix(' ').unwrap_or(line))
+        .map(|line| line.trim_prefix(' '))
         .peekable();
     let mut blocks = Vec::new();
     while let Some(line) = lines.next() {

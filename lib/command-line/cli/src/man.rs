@@ -34,7 +34,9 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
         blocks.iter().position(|block| matches!(block, Block::Section(_))).unwrap_or(blocks.len());
     let (description, sections) = blocks.split_at(first_section);
     let (examples, prose) = split_examples(description);
-    prose.into_iter().for_each(|block| write_block(&mut page, block));
+    for block in prose {
+        write_block(&mut page, block);
+    }
     page.push_str(".SH OPTIONS\n");
     write_options(&mut page, command, false);
     for (invocation, subcommand) in &subcommands {
@@ -52,7 +54,9 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     }
     page.push_str(".SS \"Common options\"\n");
     write_options(&mut page, command, true);
-    sections.iter().for_each(|block| write_block(&mut page, block));
+    for block in sections {
+        write_block(&mut page, block);
+    }
     if !sections.iter().any(|block| matches!(block, Block::Section("Exit status"))) {
         page.push_str(
             ".SH EXIT STATUS\n0 yes; 1 no; 2 invalid arguments or input; 3 unavailable: try again.\nSee\n.BR bareplane (7).\n",
@@ -60,7 +64,9 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     }
     if !examples.is_empty() {
         page.push_str(".SH EXAMPLES\n");
-        examples.into_iter().for_each(|block| write_block(&mut page, block));
+        for block in examples {
+            write_block(&mut page, block);
+        }
     }
     page.push_str(".SH SEE ALSO\n.BR bareplane (7)\n");
     page

@@ -71,7 +71,8 @@ pub(crate) fn error(message: &str, hint: Option<&str>) {
 fn log(level: &str, message: &str, hint: Option<&str>) {
     let defaults = LogSettings::default();
     let settings = LOG_SETTINGS.get().unwrap_or(&defaults);
-    let (message, hint) = (&without_private_keys(message), hint.map(without_private_keys));
+    let message = &without_private_keys(message);
+    let hint = hint.map(without_private_keys);
     let mut lines = String::new();
     if settings.is_json {
         let time = crate::rfc3339(SystemTime::now()).to_string();
@@ -109,7 +110,8 @@ fn is_journal() -> bool {
 /// another program has quoted it.
 fn without_private_keys(text: &str) -> String {
     const MARKER_END: &str = "PRIVATE KEY-----";
-    let (mut kept, mut rest) = (String::new(), text);
+    let mut kept = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once(MARKER_END) {
         kept.extend([before, MARKER_END]);
         rest = after;

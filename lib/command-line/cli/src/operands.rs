@@ -101,7 +101,10 @@ fn operand_for_option(command: &Command) -> Option<(&Arg, &'static str)> {
     let document =
         ["platform", "pipeline"].into_iter().find(|name| help.contains(&format!("{name} document")));
     let long = document.unwrap_or("in");
-    find_option(command, &format!("--{long}")).is_none().then_some((operand, long))
+    if find_option(command, &format!("--{long}")).is_some() {
+        return None;
+    }
+    Some((operand, long))
 }
 
 fn option_for_operand(command: &Command) -> Option<(&Arg, &'static str)> {

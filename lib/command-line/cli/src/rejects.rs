@@ -72,7 +72,9 @@ impl RejectWriter {
         let Some((batch, marker_path)) = self.batch.as_ref().filter(|_| is_writing || !self.is_clean) else {
             return Ok(());
         };
-        let (file, batch, context) = (self.file.get_ref(), batch.to_string(), &self.context);
+        let file = self.file.get_ref();
+        let batch = batch.to_string();
+        let context = &self.context;
         let length = file.metadata().context(context)?.len();
         let marker: Option<BatchMarker> = match files::read(marker_path, 4096) {
             Ok(marker_json) => Some(
@@ -173,7 +175,9 @@ mod tests {
         for (number, rows, expected) in [(1, 2, 2), (2, 3, 5), (2, 1, 3), (3, 0, 3), (4, 1, 4), (4, 0, 3)] {
             let batch = Some(BatchId { stream: "s".to_owned(), number });
             let mut rejects = RejectWriter::open(&path, OpenOptions::new().append(true), batch).unwrap();
-            (0..rows).for_each(|_| rejects.write(&rejected_row()).unwrap());
+            for _ in 0..rows {
+                rejects.write(&rejected_row()).unwrap();
+            }
             rejects.sync().unwrap();
             assert_eq!(line_count(), expected, "batch {number}");
         }

@@ -125,7 +125,8 @@ fn row(label: &str, description: &str, choices: &str) -> String {
             .filter(|clause| clause.matches('[').count() == clause.matches(']').count())
             .unwrap_or(text)
     });
-    let (label, clause) = (format!("  {label}  "), &format!("{clause}{choices}"));
+    let label = format!("  {label}  ");
+    let clause = &format!("{clause}{choices}");
     if label.chars().count() > INDENT + 12 {
         return format!("{}\n{}", label.trim_end(), wrap_text(&" ".repeat(INDENT), clause, COLUMNS));
     }

@@ -161,11 +161,8 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         let file = if find("--out").is_some() { "use --out" } else { "redirect the output" };
         return Some(format!("--format chooses the form of the records; for a file, {file}"));
     }
-    if let Some(operand) = command
-        .get_positionals()
-        .filter(|arg| !arg.is_last_set())
-        .last()
-        .filter(|_| is_listed("--file --filename --config --inventory -f -i", option))
+    if let Some(operand) = command.get_positionals().filter(|arg| !arg.is_last_set()).last()
+        && is_listed("--file --filename --config --inventory -f -i", option)
     {
         return Some(format!("give {} without an option", crate::man::value_name(operand)));
     }
@@ -208,7 +205,7 @@ pub(crate) fn verb_hint(command: &Command, word: &str) -> String {
 
 /// If the message is that an argument names no file, returns a hint at a similar file, or at swapped operands.
 pub(crate) fn missing_file_hint(message: &str, argv: &[OsString]) -> Option<String> {
-    let path = Path::new(message.strip_prefix("reading ")?.strip_suffix(": no such file or directory")?);
+    let path = Path::new(message.strip_circumfix("reading ", ": no such file or directory")?);
     let position = argv.iter().position(|word| word == path.as_os_str())?;
     let directory = Path::new(".").join(path.parent()?).read_dir().ok()?;
     let names: Vec<_> = directory
@@ -220,7 +217,10 @@ pub(crate) fn missing_file_hint(message: &str, argv: &[OsString]) -> Option<Stri
     }
     let [_, .., before, neighbour] = &argv[..position] else { return None };
     let follows_file = !before.to_string_lossy().starts_with('-') && Path::new(neighbour).is_file();
-    follows_file.then(|| "check the name, and the order of the arguments".to_owned())
+    if !follows_file {
+        return None;
+    }
+    Some("check the name, and the order of the arguments".to_owned())
 }
 
 #[cfg(test)]

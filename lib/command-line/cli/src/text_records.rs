@@ -24,8 +24,11 @@ pub(crate) fn log_event(event: &Value) -> Option<String> {
     let request = || REQUEST_FIELDS.iter().map(|field| plain_text(&event[field])).collect::<Option<Vec<_>>>();
     let message = plain_text(&event["message"]).or_else(|| Some(request()?.join(" ")))?;
     let origin = ORIGIN_FIELDS.iter().find_map(|field| plain_text(&event[field])).map(|origin| origin + ":");
-    let seconds =
-        time.split_once('.').filter(|_| time.ends_with('Z')).map(|(seconds, _)| format!("{seconds}Z"));
+    let seconds = if time.ends_with('Z') {
+        time.split_once('.').map(|(seconds, _)| format!("{seconds}Z"))
+    } else {
+        None
+    };
     let message = message.trim_end().replace('\n', "\n    ");
     let words = [seconds.or(Some(time)), plain_text(&event["log.level"]), origin, Some(message)];
     Some(words.into_iter().flatten().collect::<Vec<_>>().join(" ") + "\n")

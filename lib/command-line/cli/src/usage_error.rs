@@ -16,11 +16,14 @@ pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], er
         paragraph.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
     });
     let message = paragraphs.next().unwrap_or_default();
-    let message = simplify_message(message.strip_prefix("error: ").unwrap_or(&message));
+    let message = simplify_message(message.trim_prefix("error: "));
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
     // For unknown words, clap's tips go by resemblance.
-    let tip =
-        tip.filter(|_| !matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand));
+    let tip = if matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand) {
+        None
+    } else {
+        tip
+    };
     let typography_hint = values::typography::hint(&message).map(str::to_owned);
     let invocation = Invocation::scan(command, argv);
     let example = || {
@@ -28,7 +31,11 @@ pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], er
         let call = short_help::first_example(&header::examples(source), &name)?;
         let choices =
             alternatives(invocation.command).unwrap_or_else(|| format!("`{name} -h` lists the options"));
-        (error.kind() == ErrorKind::UnknownArgument).then(|| format!("{choices}; for example: {call}"))
+        if error.kind() == ErrorKind::UnknownArgument {
+            Some(format!("{choices}; for example: {call}"))
+        } else {
+            None
+        }
     };
     let hint = typography_hint
         .or(tip)
@@ -47,7 +54,7 @@ fn specific_hint(root: &Command, command: &Command, error: &clap::Error) -> Opti
         (ErrorKind::UnknownArgument, Some(ContextValue::String(arg))) => option_hint(root, command, arg)
             .or_else(|| {
                 let may_be_passed_on = !arg.starts_with('-') && command.get_arguments().any(Arg::is_last_set);
-                may_be_passed_on.then(|| "put `--` before it".to_owned())
+                if may_be_passed_on { Some("put `--` before it".to_owned()) } else { None }
             }),
         (ErrorKind::MissingRequiredArgument, Some(ContextValue::Strings(missing))) if missing.len() == 1 => {
             let Some(option) = missing[0].strip_prefix("--") else {
@@ -94,8 +101,8 @@ fn redact_secret(error: &clap::Error, text: &str) -> String {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
-    let (argument, invalid_value) =
-        (context_value(ContextKind::InvalidArg), context_value(ContextKind::InvalidValue));
+    let argument = context_value(ContextKind::InvalidArg);
+    let invalid_value = context_value(ContextKind::InvalidValue);
     // The argument has the form `--password <env:NAME|file:PATH>`.
     let is_secret = ["env:NAME", "SECRET", "--secret"].iter().any(|part| argument.contains(part))
         || has_password(invalid_value);

@@ -156,8 +156,8 @@ impl ConnectionArgs {
     /// # Errors
     /// Fails if a certificate is invalid.
     pub fn client_with(&self, options: &Options, ctx: &RunContext) -> Result<ApiClient> {
-        let (url, all_urls) =
-            (options.servers.first().cloned().unwrap_or_default(), options.servers.join(","));
+        let url = options.servers.first().cloned().unwrap_or_default();
+        let all_urls = options.servers.join(",");
         let client = Client::new(options);
         Ok(ApiClient {
             client: client.context(format!("asking {all_urls}"))?.with_stop(&ctx.stop),

@@ -74,8 +74,10 @@ impl BrokerArgs {
     /// A document's login goes only to that document's brokers.
     #[cfg(not(minimal_build))]
     fn login(&self, document: Option<&Kafka>) -> Result<Option<pipeline::KafkaLogin>> {
+        if self.security.is_some() || !self.first.is_empty() {
+            return Ok(None);
+        }
         match document {
-            _ if self.security.is_some() || !self.first.is_empty() => Ok(None),
             Some(document) if !document.takes_platform_login() => Ok(document.login.clone()),
             _ => self.platform.kafka_login(pipeline::KafkaLogin::new),
         }

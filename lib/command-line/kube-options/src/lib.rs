@@ -70,9 +70,9 @@ impl KubeconfigArgs {
     pub fn client(&self, tls: &TlsArgs, proxy: &ProxyArgs) -> Result<Client> {
         let selected_proxy = proxy.proxy()?;
         let overrides = Overrides {
-            trust: tls.has_trust().then(|| tls.trust()).transpose()?,
+            trust: if tls.has_trust() { Some(tls.trust()?) } else { None },
             identity: tls.identity()?,
-            proxy: proxy.is_given().then(|| selected_proxy.clone()),
+            proxy: if proxy.is_given() { Some(selected_proxy.clone()) } else { None },
             default_proxy: selected_proxy,
             ..self.overrides()
         };
@@ -119,7 +119,9 @@ impl KubeconfigArgs {
         if !paths.is_empty() {
             return Ok(Source::Files(paths));
         }
-        if let Some(account) = service_account().filter(|_| self.context.is_none()) {
+        if let Some(account) = service_account()
+            && self.context.is_none()
+        {
             return Ok(account);
         }
         // Falling back to ~/.kube/config could select another cluster than the one that was meant.
@@ -137,13 +139,15 @@ impl KubeconfigArgs {
 
 fn service_account() -> Option<Source> {
     let variable = |name| env::var(name).ok().filter(|text| !text.is_empty());
-    let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
+    let host = variable("KUBERNETES_SERVICE_HOST")?;
+    let port = variable("KUBERNETES_SERVICE_PORT")?;
     let host = if host.contains(':') { format!("[{host}]") } else { host };
     let dir = PathBuf::from(SERVICE_ACCOUNT_DIR);
     // A pod may be denied its token (automountServiceAccountToken: false).
-    dir.join("token")
-        .exists()
-        .then(|| Source::ServiceAccount { server: format!("https://{host}:{port}"), dir })
+    if !dir.join("token").exists() {
+        return None;
+    }
+    Some(Source::ServiceAccount { server: format!("https://{host}:{port}"), dir })
 }
 
 /// Reads the settings, and reports each problem on a line of its own.

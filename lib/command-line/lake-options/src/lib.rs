@@ -147,7 +147,7 @@ impl Access<'_> {
         }
 
         let lake = self.open_parquet(url)?;
-        Ok((lake.entry_count() > 0).then_some(lake))
+        Ok(if lake.entry_count() > 0 { Some(lake) } else { None })
     }
 
     /// Opens a lake of Parquet files with a commit log.
@@ -164,8 +164,11 @@ impl Access<'_> {
     /// # Errors
     /// Fails if the URL or the options for S3 are invalid.
     pub fn store(&self, url: &str, context: &str) -> cli::Result<Store> {
-        let options =
-            url.starts_with("s3://").then(|| s3_options(self.aws, None, self.spool_dir.clone(), self.stop));
+        let options = if url.starts_with("s3://") {
+            Some(s3_options(self.aws, None, self.spool_dir.clone(), self.stop))
+        } else {
+            None
+        };
         Store::from_url(url, options.transpose()?).context(context)
     }
 
@@ -210,7 +213,9 @@ impl Access<'_> {
                 ));
             }
         };
-        let (aws, spool_dir, stop) = (self.aws.clone(), self.spool_dir.clone(), Arc::clone(self.stop));
+        let aws = self.aws.clone();
+        let spool_dir = self.spool_dir.clone();
+        let stop = Arc::clone(self.stop);
         let io = FileIo::new(self.spool_dir.clone(), move |grant| {
             s3_options(&aws, grant, spool_dir.clone(), &stop).map_err(|error| FailureReason {
                 hint: error.hint_text().map(str::to_owned),
@@ -238,7 +243,9 @@ fn s3_options(
         None => aws.connection(aws::S3)?,
     };
     // The user's endpoint wins, since the catalog may know the server by a name of its own network.
-    if let Some(grant) = grant.filter(|_| options.endpoint.is_none()) {
+    if options.endpoint.is_none()
+        && let Some(grant) = grant
+    {
         options.endpoint.clone_from(&grant.endpoint);
         options.variant.is_path_style = options.variant.is_path_style.or(grant.is_path_style);
     }

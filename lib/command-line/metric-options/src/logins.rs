@@ -107,7 +107,9 @@ impl SecretFiles for TargetLogin {
             }
             None => {}
         }
-        secrets.into_iter().flatten().for_each(|secret| secret.map_paths(locate));
+        for secret in secrets.into_iter().flatten() {
+            secret.map_paths(locate);
+        }
         let mut files: Vec<_> =
             self.client_files.iter_mut().flat_map(|(certificate, key)| [certificate, key]).collect();
         if let Some(TargetTrust::CaFile(path)) = &mut self.trust {
@@ -144,9 +146,11 @@ fn parse_login(field: &Field) -> Option<TargetLogin> {
         password: keys.optional("password", Field::parse_secret),
         kg: keys.optional("kg", Field::parse_secret),
         trust: parse_trust(field, &mut keys),
-        client_files: has_client
-            .then(|| keys.required("cert_file", Field::parse).zip(keys.required("key_file", Field::parse)))
-            .flatten(),
+        client_files: if has_client {
+            keys.required("cert_file", Field::parse).zip(keys.required("key_file", Field::parse))
+        } else {
+            None
+        },
         legacy_ciphers: keys.optional_or("legacy_ciphers", false, Field::boolean),
         snmp: keys.optional("snmp", parse_snmp),
     };
@@ -212,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_fingerprint_may_be_a_list_while_a_certificate_is_replaced() {
-        let (old, new) = ("ab".repeat(32), "cd".repeat(32));
+        let old = "ab".repeat(32);
+        let new = "cd".repeat(32);
         let trust = parse_entry(&format!("{{fingerprint: [{old}, 'sha256:{new}']}}")).unwrap().trust;
         assert_eq!(trust, Some(TargetTrust::Fingerprints(vec![old.parse().unwrap(), new.parse().unwrap()])));
     }

@@ -60,7 +60,11 @@ impl MetricOutputArgs {
             OutputFormat::Openmetrics => Some(cli::exposition::Format::OpenMetrics),
             OutputFormat::Prometheus => Some(cli::exposition::Format::Prometheus),
             OutputFormat::Json | OutputFormat::Text => {
-                (self.out.is_some() || self.listen.is_some()).then_some(cli::exposition::Format::Prometheus)
+                if self.out.is_some() || self.listen.is_some() {
+                    Some(cli::exposition::Format::Prometheus)
+                } else {
+                    None
+                }
             }
         }
     }
@@ -71,10 +75,14 @@ impl MetricOutputArgs {
         let Some(format) = self.exposition_format() else { return Ok(None) };
         let is_first_call = self.cache.get().is_none();
         let cache = self.cache.get_or_init(|| Arc::new(PageCache::new(format)));
-        if let Some(address) = self.listen.filter(|_| is_first_call) {
+        if is_first_call && let Some(address) = self.listen {
             let cache = Arc::clone(cache);
             http_options::metrics_server::spawn(address, cache.format, move |target| {
-                target.is_none_or(|name| cache.has_target(name)).then(|| cache.render(target))
+                if target.is_none_or(|name| cache.has_target(name)) {
+                    Some(cache.render(target))
+                } else {
+                    None
+                }
             })?;
         }
         Ok(Some(cache))

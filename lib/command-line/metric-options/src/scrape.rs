@@ -67,7 +67,8 @@ impl ScrapeJob<'_> {
         let mut targets: Vec<_> = self.targets.iter().collect();
         let first_index = targets.iter().position(|target| Some(&target.name) == next_target.as_ref());
         targets.rotate_left(first_index.unwrap_or_default());
-        let (next_index, first_postponed) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
+        let next_index = AtomicUsize::new(0);
+        let first_postponed = AtomicUsize::new(usize::MAX);
         let read_in_time = |index: usize, target: &ScrapeTarget| {
             if ctx.stop.is_requested() {
                 return Reading::failed(FailureReason::unavailable("interrupted", ctx.stop.reason()));
@@ -85,8 +86,10 @@ impl ScrapeJob<'_> {
         let (sender, receiver) = mpsc::sync_channel(self.jobs.into());
         std::thread::scope(|scope| {
             for _ in 0..targets.len().min(self.jobs.into()) {
-                let (sender, next_index, targets, read_in_time) =
-                    (sender.clone(), &next_index, &targets, &read_in_time);
+                let sender = sender.clone();
+                let next_index = &next_index;
+                let targets = &targets;
+                let read_in_time = &read_in_time;
                 scope.spawn(move || {
                     loop {
                         let index = next_index.fetch_add(1, Ordering::Relaxed);
@@ -124,10 +127,16 @@ impl ScrapeJob<'_> {
         for missed in &scrape.missed {
             cli::warn(format!("reading {}: {}: {}", scrape.target, missed.id, missed.why));
         }
-        scrape.notes.iter().for_each(|note| cli::warn(format!("reading {}: {note}", scrape.target)));
+        for note in &scrape.notes {
+            cli::warn(format!("reading {}: {note}", scrape.target));
+        }
         let Some(cache) = page_cache else {
-            reading.metrics.iter().try_for_each(|metric| out.emit(metric))?;
-            reading.events.iter().try_for_each(|event| out.emit(event))?;
+            for metric in &reading.metrics {
+                out.emit(metric)?;
+            }
+            for event in &reading.events {
+                out.emit(event)?;
+            }
             out.emit(scrape)?;
             return out.flush();
         };
@@ -158,7 +167,9 @@ impl Totals {
             cli::warn_with_hint(message, "raise --jobs");
         }
         if self.has_data || self.failures.len() + self.postponed < target_count {
-            self.failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
+            for (target, failure) in &self.failures {
+                warn_failure(target, failure);
+            }
             return Ok(Answer::from(!self.is_incomplete));
         }
         // No target returned data. Prefer a retryable failure as the result, since a retry may then help.
@@ -166,7 +177,9 @@ impl Totals {
         let Some((primary_failure, other_failures)) = self.failures.split_first() else {
             return Ok(Answer::Yes);
         };
-        other_failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
+        for (target, failure) in other_failures {
+            warn_failure(target, failure);
+        }
         Err(failure_to_error(&primary_failure.0, &primary_failure.1))
     }
 }
@@ -183,10 +196,12 @@ fn scrape_one(source: &str, target: &ScrapeTarget, read: impl FnOnce() -> Readin
     }
     // These messages may quote the target, so normalize them.
     let messages = reading.missed_items.iter_mut().map(|missed| &mut missed.why);
-    messages
-        .chain(reading.failure.iter_mut().map(|failure| &mut failure.message))
-        .for_each(|message| *message = cli::normalize_message(message));
-    reading.events.iter_mut().for_each(|event| event.target.clone_from(&target.name));
+    for message in messages.chain(reading.failure.iter_mut().map(|failure| &mut failure.message)) {
+        *message = cli::normalize_message(message);
+    }
+    for event in &mut reading.events {
+        event.target.clone_from(&target.name);
+    }
     let sort_key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
     reading.metrics.sort_by_cached_key(sort_key);
     let failure = reading.failure.as_ref();

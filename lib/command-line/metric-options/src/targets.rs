@@ -82,13 +82,18 @@ impl ScrapeTargetArgs {
             Ok(())
         };
         if let Some(platform) = platform {
-            platform.host_entries().try_for_each(|host| add_host(host, &mut targets))?;
+            for host in platform.host_entries() {
+                add_host(host, &mut targets)?;
+            }
         }
         if let Some(input) = &self.from {
             for (record_number, row) in (1..).zip(input.records::<Value>()?) {
                 let row = row?;
-                let host =
-                    (row["record"] == "host").then(|| serde_json::from_value::<HostEntry>(row.clone()));
+                let host = if row["record"] == "host" {
+                    Some(serde_json::from_value::<HostEntry>(row.clone()))
+                } else {
+                    None
+                };
                 match (host, row["name"].as_str(), row["address"].as_str()) {
                     (Some(Ok(host)), ..) => add_host(host, &mut targets)?,
                     (_, Some(name), Some(address)) => {
@@ -120,7 +125,9 @@ impl ScrapeTargetArgs {
         }
         if let Some(input) = &self.logins {
             let mut logins = input.parse_document(logins::parse)?;
-            logins.values_mut().for_each(|login| input.locate_secrets(login));
+            for login in logins.values_mut() {
+                input.locate_secrets(login);
+            }
             let unlisted = apply_logins(&logins, &mut targets);
             if !unlisted.is_empty() {
                 cli::verbose(format!("reading {input}: no entry for {}", unlisted.join(", ")));

@@ -50,7 +50,9 @@ fn apply_command_line(tool: &str, args: &[String]) -> String {
 /// Fails if a file cannot be compared.
 pub fn plan(tree: &FileTree, desired: &[DesiredEntry], out: &mut Out) -> Result {
     let plan = tree.plan(desired).context("comparing")?;
-    plan.changes().try_for_each(|change| out.emit(change))?;
+    for change in plan.changes() {
+        out.emit(change)?;
+    }
     let findings_result = out.emit_findings(unfinished_change_finding(tree)?)?;
     Ok(if plan.is_empty() { findings_result } else { Answer::No })
 }
@@ -91,7 +93,9 @@ pub fn apply(tree: &FileTree, desired: &[DesiredEntry], max_journals: usize, out
     roll_back_unfinished(&mut writer, out)?;
     let plan = tree.plan(desired).context("comparing")?;
     writer.apply(&plan, max_journals).context("writing")?;
-    plan.changes().try_for_each(|change| out.emit(change))?;
+    for change in plan.changes() {
+        out.emit(change)?;
+    }
     Ok(Answer::Yes)
 }
 
@@ -139,7 +143,10 @@ fn report_reverted(reverted: Option<&RevertedChange>, out: &mut Out) -> Result<(
     for path in &reverted.conflicts {
         cli::warn(format!("{} was changed by another program: left alone", path.display()));
     }
-    reverted.changes.iter().try_for_each(|change| out.emit(change))
+    for change in &reverted.changes {
+        out.emit(change)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

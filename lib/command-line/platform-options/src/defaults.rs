@@ -92,15 +92,16 @@ fn document_defaults(
 ) -> std::result::Result<Defaults, String> {
     let mut defaults = Defaults::new();
     if service != Service::Bmc {
-        let (option, addresses) = (service.address_options()[0], service.addresses(platform));
+        let option = service.address_options()[0];
+        let addresses = service.addresses(platform);
         if addresses.is_empty() {
             return Err(format!("it has no endpoints.{}; add that, or use --{option}", service.key()));
         }
         defaults.push((option, addresses));
     }
     if service == Service::ZabbixServer {
-        if let Some(monitoring) =
-            platform.monitoring.as_ref().filter(|_| !invocation.gives_any(&ZABBIX_TLS_OPTIONS))
+        if let Some(monitoring) = &platform.monitoring
+            && !invocation.gives_any(&ZABBIX_TLS_OPTIONS)
         {
             defaults.extend([
                 ("psk", vec![monitoring.psk.clone()]),

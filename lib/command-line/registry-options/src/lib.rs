@@ -154,7 +154,7 @@ impl RegistryArgs {
     fn load_auth_files(&self, logins: &mut Logins) -> Result<()> {
         let env_var = |name: &str| env::var_os(name).filter(|value| !value.is_empty());
         // GitLab passes the JSON itself to its jobs in this variable, not a path.
-        let auth_config_json = env_var("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
+        let auth_config_json = if self.auth_file.is_none() { env_var("DOCKER_AUTH_CONFIG") } else { None };
         if let Some(auth_config_json) = auth_config_json {
             logins.add_config(auth_config_json.as_encoded_bytes()).context("reading $DOCKER_AUTH_CONFIG")?;
         }
@@ -176,11 +176,14 @@ impl RegistryArgs {
             .unwrap_or_else(|| format!("/run/containers/{}/auth.json", nix::unistd::getuid()).into());
         let persistent_path = path_from_env("XDG_CONFIG_HOME", "containers/auth.json")
             .or_else(|| path_from_env("HOME", ".config/containers/auth.json"));
-        [Some(session_path), persistent_path, docker_config_path]
+        for path in [Some(session_path), persistent_path, docker_config_path]
             .into_iter()
             .flatten()
             .filter(|path| path.exists())
-            .try_for_each(|path| load_auth_file(&path))
+        {
+            load_auth_file(&path)?;
+        }
+        Ok(())
     }
 }
 

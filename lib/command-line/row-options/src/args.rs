@@ -103,9 +103,7 @@ impl RowInputArgs {
             FormatArg::Avro => Format::Avro,
         });
         let has_csv_option = Self { in_format: None, ..self.clone() }.is_given();
-        if let Some(format @ (Format::Json | Format::Parquet | Format::Avro)) =
-            format.filter(|_| has_csv_option)
-        {
+        if has_csv_option && let Some(format @ (Format::Json | Format::Parquet | Format::Avro)) = format {
             return Err(Error::invalid(
                 "reading arguments",
                 format!("the options for CSV do not apply to {format}"),

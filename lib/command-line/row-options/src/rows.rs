@@ -40,7 +40,7 @@ impl Source for InterruptibleSource {
     fn file(&self) -> Option<(File, u64)> {
         let mut file = File::from(self.0.as_fd().try_clone_to_owned().ok()?);
         let position = file.stream_position().ok()?;
-        file.metadata().ok()?.is_file().then_some((file, position))
+        if file.metadata().ok()?.is_file() { Some((file, position)) } else { None }
     }
 }
 
@@ -112,7 +112,7 @@ impl Rows {
             self.reader.columns().iter().map(|(name, column_type)| {
                 (name.clone(), column_type.to_string(), column_type.logical_type())
             });
-        self.is_converted().then(|| SourceColumns::new(columns))
+        if self.is_converted() { Some(SourceColumns::new(columns)) } else { None }
     }
 
     /// Returns those of [`Rows::columns`] that may add to or change a table with the columns `target`. A guess counts

@@ -312,7 +312,7 @@ impl Pipeline {
         }
         for (n, capture) in self.captures.iter().enumerate() {
             let url = self.databases.get(&capture.from).map_or("", |database| &database.url);
-            let reason = validators::why_no_log(url).filter(|_| capture.mode == CaptureMode::Cdc);
+            let reason = if capture.mode == CaptureMode::Cdc { validators::why_no_log(url) } else { None };
             refuse(reason.is_some(), format!("captures[{n}].mode"), reason.unwrap_or_default());
             refuse(has_driver(&capture.from), format!("captures[{n}].from"), NEEDS_NIFI);
             let is_taken = self.captures[..n].iter().any(|other| other.prefix == capture.prefix);

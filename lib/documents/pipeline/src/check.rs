@@ -215,11 +215,14 @@ impl Validator<'_> {
                 );
             }
         }
-        self.pipeline.capture_problems().into_iter().for_each(|(path, reason)| self.report(path, reason));
+        for (path, reason) in self.pipeline.capture_problems() {
+            self.report(path, reason);
+        }
     }
 
     fn check_queries_and_transforms(&self) {
-        let (pipeline, topics) = (self.pipeline, key_set(&self.pipeline.topics));
+        let pipeline = self.pipeline;
+        let topics = key_set(&self.pipeline.topics);
         for step in pipeline.topic_steps().iter().filter(|step| step.windows.is_none()) {
             for (key, topic) in step.from.iter().map(|topic| ("from", topic)).chain([("to", &step.to)]) {
                 self.check_defined(format!("{}.{key}", step.path), "topic", topic, &topics);
@@ -229,7 +232,9 @@ impl Validator<'_> {
             pipeline.queries.iter().enumerate().flat_map(|(n, step)| pipeline.query_problems(n, step));
         let transforms =
             pipeline.transforms.iter().enumerate().flat_map(|(n, step)| pipeline.transform_problems(n, step));
-        queries.chain(transforms).for_each(|(path, reason)| self.report(path, reason));
+        for (path, reason) in queries.chain(transforms) {
+            self.report(path, reason);
+        }
     }
 
     fn check_workloads(&self) {

@@ -76,7 +76,9 @@ impl CronField {
         if text == "?" && matches!(index, DAY | WEEKDAY) {
             return Some("*".to_owned());
         }
-        if let Some(day) = text.strip_suffix('W').or(text.strip_prefix('W')).filter(|_| index == DAY) {
+        if index == DAY
+            && let Some(day) = text.strip_suffix('W').or(text.strip_prefix('W'))
+        {
             return Some(format!("{}W", self.value(day)?));
         }
         let item = |item: &str| match index {
@@ -95,7 +97,8 @@ impl CronField {
         };
         let nth = number(nth).filter(|nth| (1..=5).contains(nth))?;
         let (first, last) = days.split_once('-').unwrap_or((days, days));
-        let (first, last) = (self.value(first)?, self.value(last)?);
+        let first = self.value(first)?;
+        let last = self.value(last)?;
         let days = first..=if last < first { last + 7 } else { last };
         Some(days.map(|day| format!("{}#{nth}", day % 7)).collect::<Vec<_>>().join(","))
     }
@@ -117,11 +120,12 @@ impl CronField {
 
     fn value(&self, text: &str) -> Option<u32> {
         let mut names = (self.min..).zip(self.value_names.split_whitespace());
-        let named = names.find_map(|(value, name)| name.eq_ignore_ascii_case(text).then_some(value));
+        let named =
+            names.find_map(|(value, name)| if name.eq_ignore_ascii_case(text) { Some(value) } else { None });
         named.or_else(|| number(text).filter(|value| (self.min..=self.max).contains(value)))
     }
 }
 
 fn number(text: &str) -> Option<u32> {
-    text.parse().ok().filter(|_| !text.starts_with('+'))
+    if text.starts_with('+') { None } else { text.parse().ok() }
 }

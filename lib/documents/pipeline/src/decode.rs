@@ -99,7 +99,7 @@ fn decode_database_name(name: &str, field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a name is 1 to 63 letters, digits, `-` and `_`");
     }
-    is_valid.then(|| name.to_owned())
+    if is_valid { Some(name.to_owned()) } else { None }
 }
 
 fn decode_topic_name(name: &str, field: &Field) -> Option<String> {
@@ -107,7 +107,7 @@ fn decode_topic_name(name: &str, field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
     }
-    is_valid.then(|| name.to_owned())
+    if is_valid { Some(name.to_owned()) } else { None }
 }
 
 fn decode_field_name(name: &str, field: &Field) -> Option<String> {
@@ -115,7 +115,7 @@ fn decode_field_name(name: &str, field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a field's name is 1 to 256 bytes without control characters");
     }
-    is_valid.then(|| name.to_owned())
+    if is_valid { Some(name.to_owned()) } else { None }
 }
 
 fn decode_database(field: &Field) -> Option<Database> {
@@ -163,7 +163,8 @@ fn decode_kafka(field: &Field) -> Option<Kafka> {
 
 fn decode_kafka_login(field: &Field) -> Option<KafkaLogin> {
     let mut keys = field.mapping()?;
-    let (user, password) = (keys.required("user", Field::text), keys.required("password", Field::parse));
+    let user = keys.required("user", Field::text);
+    let password = keys.required("password", Field::parse);
     let ca_file = keys.optional("ca_file", Field::text);
     keys.finish();
     Some(KafkaLogin::new(user?, password?, ca_file))
@@ -267,7 +268,7 @@ pub(crate) fn decode_slot_name(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a slot's name is 1 to 63 of a-z, 0-9 and `_`");
     }
-    is_valid.then_some(slot_name)
+    if is_valid { Some(slot_name) } else { None }
 }
 
 fn decode_window_step(field: &Field) -> Windows {
@@ -383,7 +384,8 @@ fn decode_hopping_window(field: &Field) -> Option<Shape> {
     let size = keys.required("size", validators::positive_span);
     let every = keys.required("every", validators::positive_span);
     keys.finish();
-    let (size, every) = (size?, every?);
+    let size = size?;
+    let every = every?;
     if every > size || size.ms / every.ms > 1000 {
         field.report(format!(
             "a window of {size} every {every}: rows would be in no window, or in more than a thousand"

@@ -125,7 +125,10 @@ impl fmt::Display for FieldPath {
             return f.write_str(&self.pointer());
         }
         f.write_str(self.top_level_name())?;
-        self.nested_names().iter().try_for_each(|name| write!(f, ".{name}"))
+        for name in self.nested_names() {
+            write!(f, ".{name}")?;
+        }
+        Ok(())
     }
 }
 

@@ -92,7 +92,7 @@ pub fn parse_recorded(text: &str) -> Option<Pipeline> {
     let problems = yaml::Problems::default();
     let mut pipeline = decode::decode_pipeline(&yaml::Field::root(&tree, &problems))?;
     pipeline.edges = graph::Edges::new(&pipeline);
-    problems.is_empty().then_some(pipeline)
+    if problems.is_empty() { Some(pipeline) } else { None }
 }
 
 /// Parses an entry of `sinks` that was recorded.
@@ -100,7 +100,7 @@ pub fn parse_recorded_sink(text: &str) -> Option<Sink> {
     let tree = yaml::parse(text).ok()?;
     let problems = yaml::Problems::default();
     let sink = decode::decode_sink(&yaml::Field::root(&tree, &problems));
-    problems.is_empty().then_some(sink)
+    if problems.is_empty() { Some(sink) } else { None }
 }
 
 /// Returns the line of a path in a document, such as `queries[0].sql`; `None` if the text is not YAML.

@@ -330,7 +330,10 @@ impl Pipeline {
             return Some(format!("other steps also write {}", query.to));
         }
         let has_key = self.topics.get(&query.to).is_some_and(|topic| !topic.key.is_empty());
-        (!has_key).then(|| format!("{} has no `key` by which a result is replaced or deleted", query.to))
+        if has_key {
+            return None;
+        }
+        Some(format!("{} has no `key` by which a result is replaced or deleted", query.to))
     }
 
     pub(crate) fn query_problems(&self, index: usize, query: &Query) -> Vec<Unsupported> {

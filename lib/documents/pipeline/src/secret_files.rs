@@ -25,11 +25,15 @@ impl SecretFiles for Pipeline {
         self.kafka.map_paths(locate);
         let rules = (self.sources.iter_mut().flat_map(|source| &mut source.clean))
             .chain(self.transforms.iter_mut().flat_map(|transform| &mut transform.clean));
-        rules.for_each(|rule| rule.map_paths(locate));
+        for rule in rules {
+            rule.map_paths(locate);
+        }
         for sink in &mut self.sinks {
             match sink {
                 Sink::Lake(lake) => {
-                    lake.catalog.iter_mut().for_each(|url| map_url(url, locate));
+                    for url in &mut lake.catalog {
+                        map_url(url, locate);
+                    }
                     lake.catalog_token.map_paths(locate);
                     lake.catalog_credential.map_paths(locate);
                 }
@@ -38,7 +42,9 @@ impl SecretFiles for Pipeline {
                     warehouse.password.map_paths(locate);
                 }
                 Sink::Nosql(store) => {
-                    store.url.iter_mut().for_each(|url| map_url(url, locate));
+                    for url in &mut store.url {
+                        map_url(url, locate);
+                    }
                     store.password.map_paths(locate);
                 }
             }
@@ -57,7 +63,9 @@ impl SecretFiles for Nifi {
 
 impl SecretFiles for TableRules {
     fn map_paths(&mut self, locate: Locate) {
-        self.clean.iter_mut().for_each(|rule| rule.map_paths(locate));
+        for rule in &mut self.clean {
+            rule.map_paths(locate);
+        }
     }
 }
 

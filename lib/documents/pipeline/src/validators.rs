@@ -18,7 +18,7 @@ pub(crate) fn label(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a name is 1 to 63 of a-z, 0-9 and inner hyphens (RFC 1123)");
     }
-    is_valid.then_some(label)
+    if is_valid { Some(label) } else { None }
 }
 
 pub(crate) fn is_topic_name(text: &str) -> bool {
@@ -32,7 +32,7 @@ pub(crate) fn topic(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
     }
-    is_valid.then_some(topic_name)
+    if is_valid { Some(topic_name) } else { None }
 }
 
 pub(crate) fn is_field_name(text: &str) -> bool {
@@ -46,7 +46,7 @@ pub(crate) fn name(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected a name of 1 to 256 bytes without control characters");
     }
-    is_valid.then_some(text)
+    if is_valid { Some(text) } else { None }
 }
 
 /// Decodes a non-empty list of distinct names.
@@ -78,7 +78,7 @@ pub(crate) fn file(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected the path of a file");
     }
-    is_valid.then_some(file_path)
+    if is_valid { Some(file_path) } else { None }
 }
 
 /// Decodes a duration that is greater than zero.
@@ -100,7 +100,7 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
         if !is_valid {
             field.report("use env:NAME or file:PATH");
         }
-        return is_valid.then_some(url_text);
+        return if is_valid { Some(url_text) } else { None };
     }
     let authority = url_text.split_once("://").map_or("", |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next().unwrap_or_default();
@@ -124,14 +124,14 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
     if !is_valid {
         field.report(format!("expected {}, or env:NAME, file:PATH", describe_schemes(schemes)));
     }
-    is_valid.then_some(url_text)
+    if is_valid { Some(url_text) } else { None }
 }
 
 /// Returns the scheme of a URL, with one name for each database system: `jdbc:postgresql:` and
 /// `postgresql+psycopg:` are `postgres`.
 pub(crate) fn canonical_scheme(url: &str) -> &str {
     let scheme = url.split_once(':').map_or("", |(scheme, _)| scheme);
-    match url.strip_prefix("jdbc:").unwrap_or(url).split([':', '+']).next() {
+    match url.trim_prefix("jdbc:").split([':', '+']).next() {
         Some("postgres" | "postgresql") => "postgres",
         Some("mysql" | "mysql2" | "mariadb") => "mysql",
         Some(system @ ("clickhouse" | "redshift" | "sqlite")) if scheme == "jdbc" => system,
@@ -167,7 +167,7 @@ pub(crate) fn authority(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected HOST:PORT, such as 127.0.0.1:9092 or [fd00::1]:9092");
     }
-    is_valid.then_some(host_port)
+    if is_valid { Some(host_port) } else { None }
 }
 
 /// Decodes the name of a time zone in the tz database.

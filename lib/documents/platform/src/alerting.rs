@@ -175,7 +175,8 @@ impl WorkingHours {
     /// Parses a text such as `mon-fri 08:00-18:00 Europe/Berlin`. The zone is UTC if it is left out.
     pub fn parse(text: &str) -> Option<Self> {
         let mut words = text.split_whitespace();
-        let ((first, last), (from, to)) = (words.next()?.split_once('-')?, words.next()?.split_once('-')?);
+        let (first, last) = words.next()?.split_once('-')?;
+        let (from, to) = words.next()?.split_once('-')?;
         let day = |name: &str| {
             ["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
                 .iter()
@@ -183,7 +184,8 @@ impl WorkingHours {
         };
         let minute = |time: &str| {
             let (hour, minute) = time.split_once(':')?;
-            let (hour, minute) = (u16::from(hour.parse::<u8>().ok()?), u16::from(minute.parse::<u8>().ok()?));
+            let hour = u16::from(hour.parse::<u8>().ok()?);
+            let minute = u16::from(minute.parse::<u8>().ok()?);
             Some(hour * 60 + minute).filter(|total| minute < 60 && *total <= 1440)
         };
         let hours = Self {
@@ -191,7 +193,7 @@ impl WorkingHours {
             minutes: minute(from)?..minute(to)?,
             zone: words.next().unwrap_or("UTC").to_owned(),
         };
-        (words.next().is_none() && !hours.minutes.is_empty()).then_some(hours)
+        if words.next().is_none() && !hours.minutes.is_empty() { Some(hours) } else { None }
     }
 
     /// Whether they have this minute of a day, which counts from Monday as 0.

@@ -100,15 +100,15 @@ pub(crate) fn value_changes(old: &Addon, new: &Addon) -> Option<Vec<KeyChange>> 
     old.catalog_entry().and(new.catalog_entry())?;
     let names: BTreeSet<_> = old.values.keys().chain(new.values.keys()).collect();
     let change = |name: &String| {
-        let (before, after) = (old.value(name), new.value(name));
+        let before = old.value(name);
+        let after = new.value(name);
         let is_shrunk = name == "storage" && mebibytes(&after) < mebibytes(&before);
         let class = new.value_class(name).map_or(Rolling, |class| if is_shrunk { Impossible } else { class });
-        (before != after).then(|| KeyChange {
-            key: format!("addons[{}].values.{name}", new.name),
-            class,
-            before,
-            after,
-        })
+        if before == after {
+            None
+        } else {
+            Some(KeyChange { key: format!("addons[{}].values.{name}", new.name), class, before, after })
+        }
     };
     Some(names.into_iter().filter_map(change).collect())
 }
@@ -140,7 +140,7 @@ impl Addon {
     pub fn secret_reference(text: &str) -> Option<fault::SecretRef> {
         let (_, location) = text.split_once(':')?;
         let is_url_or_yaml = location.starts_with("//") || location.starts_with(char::is_whitespace);
-        text.parse().ok().filter(|_| !is_url_or_yaml)
+        if is_url_or_yaml { None } else { text.parse().ok() }
     }
 
     pub(crate) fn is_chart(&self) -> bool {
@@ -196,7 +196,7 @@ impl Platform {
                 && self.addons.iter().all(|other| other.name != *operator)
             {
                 // Strimzi watches only its own namespace.
-                let namespace = addon.namespace.clone().filter(|_| *operator == "strimzi");
+                let namespace = if *operator == "strimzi" { addon.namespace.clone() } else { None };
                 resolved.push(Addon { namespace, ..companion(operator) }.resolve());
             }
             let mut addon = addon.clone().resolve();

@@ -191,7 +191,9 @@ pub fn changes(before: &Platform, after: &Platform) -> Vec<KeyChange> {
 
 fn compare(prefix: &str, keys: &[Key], before: &Value, after: &Value, changes: &mut Vec<KeyChange>) {
     for key in keys {
-        let (path, before, after) = (format!("{prefix}{}", key.name), &before[key.name], &after[key.name]);
+        let path = format!("{prefix}{}", key.name);
+        let before = &before[key.name];
+        let after = &after[key.name];
         let pairs = if key.is_collection && !key.children.is_empty() {
             let [old, new] = [before, after].map(items);
             let value = |items: &BTreeMap<_, _>, name| items.get(name).copied().unwrap_or(&Value::Null);
@@ -244,7 +246,9 @@ fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<Key
                 .into_iter()
                 .collect();
         }
-        if let Some((old, new)) = old.zip(new).filter(|_| change.key == format!("addons[{name}].values")) {
+        if change.key == format!("addons[{name}].values")
+            && let Some((old, new)) = old.zip(new)
+        {
             return crate::catalog::value_changes(old, new).unwrap_or_else(|| vec![change]);
         }
     }

@@ -374,7 +374,7 @@ fn decode_health_check(field: &Field) -> Option<Check> {
         if !is_valid {
             f.report("keepalived runs scripts at whole seconds: use a multiple of 1000 in script mode");
         }
-        is_valid.then_some(ms)
+        if is_valid { Some(ms) } else { None }
     };
     let default_interval = if mode == CheckMode::Script { 1000 } else { defaults::interval_ms() };
     let check = Check {

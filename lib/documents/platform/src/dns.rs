@@ -43,7 +43,7 @@ pub(crate) fn decode(field: &Field, cluster_domain: &str) -> Option<Dns> {
 fn decode_zones(field: &Field, cluster_domain: &str) -> Option<BTreeMap<String, Vec<SocketAddr>>> {
     let mut zones = BTreeMap::new();
     for (name, value) in field.entries()? {
-        let zone = name.strip_suffix('.').unwrap_or(name).to_lowercase();
+        let zone = name.trim_suffix('.').to_lowercase();
         let hides_services = format!(".{cluster_domain}").ends_with(&format!(".{zone}"))
             || zone.ends_with(&format!(".{cluster_domain}"));
 

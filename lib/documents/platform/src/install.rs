@@ -81,14 +81,16 @@ impl MachineUuid {
         let bytes = uuid.0.to_be_bytes();
         let is_placeholder = bytes.iter().all(|byte| *byte == bytes[0])
             || PLACEHOLDERS.iter().any(|known| uuid.is_same(Self(*known)));
-        (!is_placeholder).then_some(uuid)
+        if is_placeholder { None } else { Some(uuid) }
     }
 
     /// Returns it with the first three fields in the other byte order, on which versions of SMBIOS differ.
     #[must_use]
     pub fn swapped(self) -> Self {
         let mut bytes = self.0.to_be_bytes();
-        [0..4, 4..6, 6..8].into_iter().for_each(|field| bytes[field].reverse());
+        for field in [0..4, 4..6, 6..8] {
+            bytes[field].reverse();
+        }
         Self(u128::from_be_bytes(bytes))
     }
 

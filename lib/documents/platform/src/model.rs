@@ -738,7 +738,7 @@ impl Platform {
     /// Returns the port of the API on the balancers and the virtual addresses.
     pub fn balanced_port(&self) -> u16 {
         let site_port =
-            self.split_api_endpoint().and_then(|(_, port)| port).filter(|_| !self.has_balancers());
+            if self.has_balancers() { None } else { self.split_api_endpoint().and_then(|(_, port)| port) };
         site_port.or(self.load_balancing.as_ref().and_then(|lb| lb.port)).unwrap_or(self.network.api_port)
     }
 

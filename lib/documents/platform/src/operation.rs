@@ -275,6 +275,6 @@ impl Platform {
             }
             Err(_) => *entry == server || server.ends_with(&format!(".{}", entry.trim_start_matches('.'))),
         };
-        (!self.no_proxy().iter().any(matches)).then_some(&proxy.url)
+        if self.no_proxy().iter().any(matches) { None } else { Some(&proxy.url) }
     }
 }

@@ -83,7 +83,10 @@ impl Platform {
         let covering = || self.open_ports().iter().filter(move |open| open.port.contains(port));
         let is_limited =
             covering().any(|open| open.port == port) && covering().all(|open| !open.allow.is_empty());
-        is_limited.then(|| covering().flat_map(|open| open.allow.clone()).collect())
+        if !is_limited {
+            return None;
+        }
+        Some(covering().flat_map(|open| open.allow.clone()).collect())
     }
 
     /// Returns the index of each entry of `firewall.open` that lacks its apparent effect, and the reason.
@@ -106,10 +109,11 @@ impl Platform {
                 return Some(format!("{} has no effect beside firewall.open[{n}]", open.port));
             }
             if open.allow.is_empty() {
-                return ssh
-                    .iter()
-                    .all(|port| *port == open.port)
-                    .then(|| format!("{} is open to all anyway", open.port));
+                return if ssh.iter().all(|port| *port == open.port) {
+                    Some(format!("{} is open to all anyway", open.port))
+                } else {
+                    None
+                };
             }
             let unlimited =
                 public.iter().find(|port| open.port.contains(**port) && self.port_limit(**port).is_none())?;
@@ -121,7 +125,7 @@ impl Platform {
     /// Returns the path of the audit log on each control plane, if a shipper reads it.
     pub fn shipped_audit_log(&self) -> Option<&str> {
         let path = self.cluster.audit.as_ref()?.log_path.as_str();
-        (self.logging.as_ref()?.audit && path != "-").then_some(path)
+        if self.logging.as_ref()?.audit && path != "-" { Some(path) } else { None }
     }
 
     /// Returns where to look at the certificate of `tls`: a node port on two workers, of which one may be down.

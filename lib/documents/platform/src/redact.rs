@@ -19,7 +19,9 @@ impl Platform {
         for (entry, addon) in entries.into_iter().flatten().zip(&self.addons) {
             entry.get_mut("secret_values").into_iter().for_each(redact);
             let values = entry.get_mut("values").and_then(Value::as_object_mut).into_iter().flatten();
-            values.filter(|(name, _)| addon.value_class(name).is_none()).for_each(|(_, value)| redact(value));
+            for (_, value) in values.filter(|(name, _)| addon.value_class(name).is_none()) {
+                redact(value);
+            }
         }
         if document == written {
             Some(text.to_owned())

@@ -33,7 +33,7 @@ pub(crate) fn domain(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a domain is labels of a-z, 0-9 and inner hyphens, joined by dots (RFC 1123)");
     }
-    is_valid.then_some(domain_name)
+    if is_valid { Some(domain_name) } else { None }
 }
 
 pub(crate) fn is_domain(text: &str) -> bool {
@@ -54,7 +54,7 @@ pub(crate) fn kubernetes_version(field: &Field) -> Option<String> {
         return None;
     }
     let version_text = field.text()?;
-    let (numbers, has_valid_suffix) = split_version(version_text.strip_prefix('v').unwrap_or(&version_text));
+    let (numbers, has_valid_suffix) = split_version(version_text.trim_prefix('v'));
     let is_valid = numbers.len() == 3 && has_valid_suffix && numbers[0] == 1;
     match (is_valid, version_text.strip_prefix('v')) {
         (true, None) => return Some(version_text),
@@ -69,17 +69,17 @@ pub(crate) fn kubernetes_version(field: &Field) -> Option<String> {
 /// Validates a software version, such as `2.3`, `2.3.4` or `v3.31.7`.
 pub(crate) fn version(field: &Field) -> Option<String> {
     let version_text = field.text()?;
-    let (numbers, has_valid_suffix) = split_version(version_text.strip_prefix('v').unwrap_or(&version_text));
+    let (numbers, has_valid_suffix) = split_version(version_text.trim_prefix('v'));
     let is_valid = (2..=3).contains(&numbers.len()) && has_valid_suffix;
     if !is_valid {
         field.report("expected a version such as \"2.3\" or \"v3.31.7\"");
     }
-    is_valid.then_some(version_text)
+    if is_valid { Some(version_text) } else { None }
 }
 
 /// Returns the numeric components of a version that [`kubernetes_version`] or [`version`] accepted.
 pub(crate) fn version_numbers(version: &str) -> Vec<u32> {
-    split_version(version.strip_prefix('v').unwrap_or(version)).0
+    split_version(version.trim_prefix('v')).0
 }
 
 /// Returns a version's numeric components, and whether its optional suffix after `-` or `+` is well-formed.
@@ -92,7 +92,7 @@ fn split_version(version: &str) -> (Vec<u32>, bool) {
     let parse_component = |part: &str| {
         let is_canonical =
             part.chars().all(|c| c.is_ascii_digit()) && (part == "0" || !part.starts_with('0'));
-        is_canonical.then(|| part.parse().ok()).flatten()
+        if is_canonical { part.parse().ok() } else { None }
     };
     let numbers: Option<Vec<u32>> = release.split('.').map(parse_component).collect();
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+');
@@ -111,7 +111,7 @@ pub(crate) fn interface(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("an interface's name is 1 to 15 letters, digits, `.`, `-`, `_` and the like");
     }
-    is_valid.then_some(interface_name)
+    if is_valid { Some(interface_name) } else { None }
 }
 
 /// Validates an absolute path that is safe to write into a configuration file.
@@ -121,7 +121,7 @@ pub(crate) fn path(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected an absolute path without blanks and quotes");
     }
-    is_valid.then_some(path_text)
+    if is_valid { Some(path_text) } else { None }
 }
 
 /// Validates a path that is absolute or relative to the user's home (`~/`).
@@ -131,7 +131,7 @@ pub(crate) fn key_file(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected a path that begins with / or ~/, without blanks and quotes");
     }
-    is_valid.then_some(key_path)
+    if is_valid { Some(key_path) } else { None }
 }
 
 /// Validates a Unix socket path. `sun_path` holds 108 bytes including the NUL, and haproxy first binds the
@@ -153,7 +153,7 @@ pub(crate) fn config_token(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected one word without blanks, quotes and control characters");
     }
-    is_valid.then_some(token)
+    if is_valid { Some(token) } else { None }
 }
 
 fn is_config_safe(text: &str) -> bool {
@@ -171,7 +171,7 @@ pub(crate) fn label_value(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected one line of at most 63 characters");
     }
-    is_valid.then_some(label_text)
+    if is_valid { Some(label_text) } else { None }
 }
 
 /// Returns whether `key` is a valid label key, such as `zone` or `topology.kubernetes.io/zone`.
@@ -189,7 +189,7 @@ pub(crate) fn user(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("a login name is 1 to 32 letters, digits, `-`, `_` and `.`");
     }
-    is_valid.then_some(login_name)
+    if is_valid { Some(login_name) } else { None }
 }
 
 /// Validates a name that ssh accepts as its destination, without a user.
@@ -199,7 +199,7 @@ pub(crate) fn ssh_destination(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected a name or address as for ssh, without a user");
     }
-    is_valid.then_some(name)
+    if is_valid { Some(name) } else { None }
 }
 
 /// Validates a host's IPv4 address.
@@ -252,7 +252,7 @@ pub(crate) fn address(field: &Field) -> Option<IpAddr> {
             "{address} is loopback, multicast or unspecified: other machines cannot reach it"
         ));
     }
-    (!is_unreachable(address)).then_some(address)
+    if is_unreachable(address) { None } else { Some(address) }
 }
 
 /// Validates the location of a secret.
@@ -264,14 +264,14 @@ pub(crate) fn secret_reference(field: &Field) -> Option<String> {
 pub(crate) fn fingerprint(field: &Field) -> Option<String> {
     let text = field.text()?;
     let digits = text.to_ascii_lowercase().replace([':', ' '], "");
-    let digits = digits.strip_prefix("sha256").unwrap_or(&digits);
+    let digits = digits.trim_prefix("sha256");
     let is_valid = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
     if !is_valid {
         field.report(
             "expected the 64 hexadecimal digits that `openssl x509 -noout -fingerprint -sha256` prints",
         );
     }
-    is_valid.then_some(text)
+    if is_valid { Some(text) } else { None }
 }
 
 /// Validates HOST:PORT, or a bare HOST if `is_port_optional`.
@@ -282,7 +282,7 @@ pub(crate) fn authority(field: &Field, is_port_optional: bool) -> Option<String>
         let syntax = if is_port_optional { "HOST or HOST:PORT" } else { "HOST:PORT" };
         field.report(format!("expected {syntax}, such as zabbix.lan:10051 or [fd00::1]:10051"));
     }
-    is_valid.then_some(host_port)
+    if is_valid { Some(host_port) } else { None }
 }
 
 pub(crate) fn is_authority(host_port: &str, is_port_optional: bool) -> bool {
@@ -306,7 +306,7 @@ pub(crate) fn url(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected a URL that begins with https:// or http://");
     }
-    is_valid.then_some(url_text)
+    if is_valid { Some(url_text) } else { None }
 }
 
 /// Validates Calico's method for detecting a node's address.
@@ -323,7 +323,7 @@ pub(crate) fn autodetect(field: &Field) -> Option<String> {
             "expected first-found, kubernetes-internal-ip, can-reach=…, interface=…, skip-interface=… or cidr=…",
         );
     }
-    is_valid.then_some(method_text)
+    if is_valid { Some(method_text) } else { None }
 }
 
 #[cfg(test)]

@@ -12,7 +12,9 @@ impl SecretFiles for Platform {
         let shipper = self.logging.as_mut().and_then(|logging| logging.shipper.as_mut());
         let of_nodes =
             self.cluster.backup.offsite.iter_mut().flat_map(|offsite| offsite.node_logins.values_mut());
-        logins.chain(shipper).chain(of_nodes).for_each(|login| login.map_paths(locate));
+        for login in logins.chain(shipper).chain(of_nodes) {
+            login.map_paths(locate);
+        }
         let mut references: Vec<&mut String> =
             self.hosts.iter_mut().filter_map(|host| host.bmc.as_mut()?.password.as_mut()).collect();
         references.extend(self.tls.as_mut().map(|tls| &mut tls.key));
@@ -29,14 +31,18 @@ impl SecretFiles for Platform {
                 references.extend(notify.heartbeat.as_mut().and_then(|heartbeat| heartbeat.webhook.as_mut()));
             }
         }
-        references.into_iter().for_each(|reference| SecretRef::map_path_in(reference, locate));
+        for reference in references {
+            SecretRef::map_path_in(reference, locate);
+        }
         for addon in &mut self.addons {
             let ca_key = if ["elastic", "cert-manager"].contains(&addon.name.as_str()) {
                 addon.values.get_mut("ca_key")
             } else {
                 None
             };
-            addon.secret_values.values_mut().chain(ca_key).for_each(|value| map_values(value, locate));
+            for value in addon.secret_values.values_mut().chain(ca_key) {
+                map_values(value, locate);
+            }
         }
     }
 }

@@ -347,8 +347,10 @@ impl crate::Platform {
 
     /// Returns the host that polls the BMCs; `None` without monitoring or BMCs.
     pub fn bmc_poller(&self) -> Option<&crate::Host> {
-        let monitoring =
-            self.monitoring.as_ref().filter(|_| self.hosts.iter().any(|host| host.bmc.is_some()))?;
+        if !self.hosts.iter().any(|host| host.bmc.is_some()) {
+            return None;
+        }
+        let monitoring = self.monitoring.as_ref()?;
         match &monitoring.bmc_poller {
             Some(name) => self.host(name),
             None => self.control_planes().next(),

@@ -91,10 +91,10 @@ fn ssh_entry(host: &Host) -> SshEntry {
         user: ssh.user,
         port: ssh.port,
         key: ssh.key,
-        host: ssh.host.or_else(|| is_by_name.then(|| host.name.clone())),
+        host: ssh.host.or_else(|| if is_by_name { Some(host.name.clone()) } else { None }),
         config: ssh.config,
         sudo,
-        sudo_password: ssh.sudo_password.filter(|_| sudo),
+        sudo_password: if sudo { ssh.sudo_password } else { None },
     }
 }
 

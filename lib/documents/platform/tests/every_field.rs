@@ -267,7 +267,9 @@ fn reports_a_value_of_the_wrong_type_at_its_field() {
         *field_value = if field_value.is_array() { json!({"a": 1}) } else { json!([[1]]) };
         let reported_problems = problems(&document);
         assert!(!reported_problems.is_empty(), "{path}");
-        reported_problems.iter().for_each(|problem| assert_eq!(problem.path, path, "{problem}"));
+        for problem in reported_problems.iter() {
+            assert_eq!(problem.path, path, "{problem}");
+        }
     }
 }
 

@@ -82,9 +82,13 @@ impl ShadowEntry {
             .zip(self.max_age_days)
             .map(|(password_age_days, max)| password_age_days.saturating_sub(max))
             .filter(|days| *days > 0);
+        if self.expires_on.is_some_and(|day| today >= day) {
+            return Expiry::Account;
+        }
+        if self.changed_on == Some(0) {
+            return Expiry::Password;
+        }
         match overdue_days {
-            _ if self.expires_on.is_some_and(|day| today >= day) => Expiry::Account,
-            _ if self.changed_on == Some(0) => Expiry::Password,
             Some(days) if self.inactive_days.is_some_and(|limit| days > limit) => Expiry::Inactive,
             Some(_) => Expiry::Password,
             None => Expiry::Valid,
@@ -191,7 +195,8 @@ mod tests {
         let expiry = |dates: &str| parse_shadow(&format!("ann:*:{dates}:"))[0].expiry(100);
         let states =
             [":::::", "10:0:90:7::101", "0:::::", "10:0:89:7::", "10:0:80:7:9:", "10:::::100"].map(expiry);
-        let (valid, password) = (Expiry::Valid, Expiry::Password);
+        let valid = Expiry::Valid;
+        let password = Expiry::Password;
         assert_eq!(states, [valid, valid, password, password, Expiry::Inactive, Expiry::Account]);
     }
 

@@ -249,7 +249,8 @@ impl SourcesFile {
             uri = next_word()?;
         }
         let suite = next_word()?;
-        let (mut suites_end, mut components) = (suite.end, Vec::new());
+        let mut suites_end = suite.end;
+        let mut components = Vec::new();
         while let Some(component) = next_word() {
             suites_end = component.end;
             components.push(self.contents[component].to_owned());
@@ -351,7 +352,7 @@ impl SourcesFile {
                 name => source.options.push((name.to_owned(), field_value)),
             }
         }
-        (!source.types.is_empty()).then_some(source)
+        if source.types.is_empty() { None } else { Some(source) }
     }
 
     fn set_field(&mut self, index: usize, name: &str, value: Option<&str>) {

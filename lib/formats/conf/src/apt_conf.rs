@@ -14,8 +14,9 @@ pub struct Setting {
 
 /// Parses the options of a file, in order. If an option is repeated, apt uses the last value.
 pub fn parse(text: &str) -> Vec<Setting> {
-    let (mut options, mut scopes, mut statement_words) =
-        (Vec::new(), Vec::<String>::new(), Vec::<String>::new());
+    let mut options = Vec::new();
+    let mut scopes = Vec::<String>::new();
+    let mut statement_words = Vec::<String>::new();
     let qualified_name = |scopes: &[String], name: &str| {
         let name_parts = scopes.iter().map(String::as_str).chain(Some(name));
         name_parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::").to_lowercase()

@@ -75,7 +75,8 @@ impl Options {
                 let (end, _) = after_quote
                     .match_indices('"')
                     .find(|(index, _)| !after_quote[..*index].ends_with('\\'))?;
-                (option_value, rest) = (&after_quote[..end], &after_quote[end + 1..]);
+                option_value = &after_quote[..end];
+                rest = &after_quote[end + 1..];
             } else if !FLAG_OPTIONS.contains(&name.as_str()) {
                 return None;
             }
@@ -105,7 +106,8 @@ impl Key {
     }
 
     fn wire_fields(&self) -> Option<Vec<&[u8]>> {
-        let (mut fields, mut remaining_blob) = (Vec::new(), self.blob.as_slice());
+        let mut fields = Vec::new();
+        let mut remaining_blob = self.blob.as_slice();
         while !remaining_blob.is_empty() {
             let (length, after) = remaining_blob.split_first_chunk()?;
             let (field, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize)?;

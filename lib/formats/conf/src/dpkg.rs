@@ -29,7 +29,7 @@ pub fn parse_packages(status: &str) -> impl Iterator<Item = Package> {
                 _ => {}
             }
         }
-        (!package.name.is_empty()).then_some(package)
+        if package.name.is_empty() { None } else { Some(package) }
     })
 }
 

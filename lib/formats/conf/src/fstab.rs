@@ -85,7 +85,7 @@ pub fn is_same_mount_point(left: &str, right: &str) -> bool {
 
 /// Whether a mount option is in effect. Of a pair such as `noexec` and `exec`, the last one wins (mount(8)).
 pub fn has_option(options: &str, option: &str) -> bool {
-    let base_name = |name: &'_ str| name.strip_prefix("no").unwrap_or(name).to_owned();
+    let base_name = |name: &'_ str| name.trim_prefix("no").to_owned();
     options.split(',').rfind(|candidate| base_name(candidate) == base_name(option)) == Some(option)
 }
 
@@ -96,7 +96,9 @@ fn parse_entry(line: &[u8], number: u32, start: usize) -> Option<Entry> {
         truncated_line.split(|byte| matches!(byte, b' ' | b'\t')).filter(|field| !field.is_empty());
     let source = fields.next().filter(|field| !field.starts_with(b"#"))?;
     let mut next_field = || fields.next().map_or_default(unescape);
-    let (target, fs_type, options) = (next_field(), next_field(), next_field());
+    let target = next_field();
+    let fs_type = next_field();
+    let options = next_field();
     Some(Entry { line: number, source: unescape(source), target, fs_type, options, start })
 }
 

@@ -225,21 +225,31 @@ fn parse_word(text: &str) -> Result<(usize, String), Problem> {
 
 impl Display for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.preamble.iter().try_for_each(|line| write!(f, "{line}"))?;
-        self.sections.iter().try_for_each(|section| write!(f, "{section}"))
+        for line in &self.preamble {
+            write!(f, "{line}")?;
+        }
+        for section in &self.sections {
+            write!(f, "{section}")?;
+        }
+        Ok(())
     }
 }
 
 impl Display for Section {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.header)?;
-        self.lines.iter().try_for_each(|line| write!(f, "{line}"))
+        for line in &self.lines {
+            write!(f, "{line}")?;
+        }
+        Ok(())
     }
 }
 
 impl Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading_whitespace, word.raw_text))?;
+        for word in &self.tokens {
+            write!(f, "{}{}", word.leading_whitespace, word.raw_text)?;
+        }
         f.write_str(&self.trailing_text)
     }
 }

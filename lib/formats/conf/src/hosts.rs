@@ -158,14 +158,15 @@ fn parse_entry(line: &[u8], number: u32) -> Option<Entry> {
     // Strip the IPv6 zone, as in `fe80::1%eth0`.
     let address = address.split('%').next()?.parse().ok()?;
     let names: Vec<String> = fields.map(str::to_owned).collect();
-    (!names.is_empty()).then_some(Entry { line: number, address, names })
+    if names.is_empty() { None } else { Some(Entry { line: number, address, names }) }
 }
 
 /// Parses a marker line. Tolerates changed whitespace, so that an edited marker is still recognized.
 fn parse_marker(line: &[u8]) -> Option<Marker> {
     let line = str::from_utf8(line).ok()?.trim().strip_prefix('#')?;
     let mut tokens = line.split_whitespace();
-    let (keyword, owner) = (tokens.next()?, tokens.next()?);
+    let keyword = tokens.next()?;
+    let owner = tokens.next()?;
     let name = tokens.collect::<Vec<_>>().join(" ");
     match (keyword, owner) {
         ("BEGIN", "bareplane") => Some(Marker::Begin(name)),

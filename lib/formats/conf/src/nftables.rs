@@ -119,7 +119,9 @@ impl Script {
         let existing_index =
             self.chains.iter().position(|c| c.family == family && c.table == table && c.name == name);
         existing_index.unwrap_or_else(|| {
-            let (family, table, name) = (family.into(), table.into(), name.into());
+            let family = family.into();
+            let table = table.into();
+            let name = name.into();
             self.chains.push(Chain { family, table, name, ..Chain::default() });
             self.chains.len() - 1
         })
@@ -170,7 +172,9 @@ impl Script {
 fn tokenize(text: &str) -> Vec<String> {
     let mut tokens: Vec<String> = Vec::new();
     let mut word = String::new();
-    let (mut is_quoted, mut is_in_comment, mut is_escaped) = (false, false, false);
+    let mut is_quoted = false;
+    let mut is_in_comment = false;
+    let mut is_escaped = false;
     for character in text.chars() {
         if is_in_comment && character != '\n' {
             continue;
@@ -192,19 +196,26 @@ fn tokenize(text: &str) -> Vec<String> {
             '#' => is_in_comment = true,
             '\\' => {}
             '{' | '}' | ';' | '\n' => {
-                (is_quoted, is_in_comment) = (false, false);
-                tokens.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
+                is_quoted = false;
+                is_in_comment = false;
+                if !word.is_empty() {
+                    tokens.push(std::mem::take(&mut word));
+                }
                 tokens.push(character.to_string());
             }
             _ if character.is_whitespace() => {
-                tokens.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
+                if !word.is_empty() {
+                    tokens.push(std::mem::take(&mut word));
+                }
             }
             // Separators in verdict maps, as in `{ accept, drop : …}`.
             ',' | ':' => tokens.extend((!word.is_empty()).then(|| std::mem::take(&mut word))),
             _ => word.push(character),
         }
     }
-    tokens.extend((!word.is_empty()).then_some(word));
+    if !word.is_empty() {
+        tokens.push(word);
+    }
     tokens
 }
 

@@ -65,7 +65,7 @@ impl OsRelease {
 fn unquote(value: &str) -> String {
     let value = value.trim();
     for quote in ['"', '\''] {
-        if let Some(inner) = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)) {
+        if let Some(inner) = value.strip_circumfix(quote, quote) {
             return if quote == '"' { unescape(inner) } else { inner.to_owned() };
         }
     }

@@ -160,7 +160,7 @@ fn split_words(line: &str) -> Vec<String> {
         };
         remaining_line = remaining_line[end..].trim_start();
         if tokens.len() == 1 {
-            remaining_line = remaining_line.strip_prefix('=').unwrap_or(remaining_line).trim_start();
+            remaining_line = remaining_line.trim_prefix('=').trim_start();
         }
     }
     tokens
@@ -235,7 +235,8 @@ pub fn default_value(keyword: &str, version: (u32, u32)) -> Option<&'static str>
 
 /// Parses a duration such as `2m` or `1h30m` into seconds. A number without a unit is in seconds.
 pub fn parse_seconds(text: &str) -> Option<u64> {
-    let (mut total_seconds, mut number) = (0_u64, None);
+    let mut total_seconds = 0_u64;
+    let mut number = None;
     for character in text.chars() {
         if let Some(digit) = character.to_digit(10) {
             number = Some(number.unwrap_or(0_u64).checked_mul(10)?.checked_add(digit.into())?);
@@ -251,7 +252,7 @@ pub fn parse_seconds(text: &str) -> Option<u64> {
         };
         total_seconds = total_seconds.checked_add(number.take()?.checked_mul(unit_seconds)?)?;
     }
-    total_seconds.checked_add(number.unwrap_or(0)).filter(|_| !text.is_empty())
+    if text.is_empty() { None } else { total_seconds.checked_add(number.unwrap_or(0)) }
 }
 
 #[cfg(test)]
@@ -298,7 +299,8 @@ mod tests {
 
     #[test]
     fn no_include_is_followed_after_the_depth_limit() {
-        let (text, mut include_count) = ("Include c c\nInclude c\n", 0);
+        let text = "Include c c\nInclude c\n";
+        let mut include_count = 0;
         parse("/c", text, &mut |_| {
             include_count += 1;
             included_files(text)

@@ -150,7 +150,7 @@ impl Sudoers {
                     self.evaluate_list(ListKind::Command, &rule.command, &is_match, &mut BTreeSet::new())?,
                 ))
             })?;
-            is_allowed.then(|| self.required_password(rule, caller))
+            if is_allowed { Some(self.required_password(rule, caller)) } else { None }
         });
         Some(Grant {
             password: passwords.min()?,
@@ -209,7 +209,13 @@ impl Sudoers {
             let is_allowed = match self.aliases.get(&(kind, item.name.clone())) {
                 Some(_) if !visited.insert(&item.name) => None,
                 Some(members) => self.evaluate_list(kind, members, is_match, visited),
-                None => (item.name == "ALL" || is_match(&item.name)).then_some(true),
+                None => {
+                    if item.name == "ALL" || is_match(&item.name) {
+                        Some(true)
+                    } else {
+                        None
+                    }
+                }
             };
             Some(is_allowed? != item.is_negated)
         })
@@ -221,8 +227,10 @@ fn matches_user(name: &str, caller: &Caller) -> bool {
         Some(number) => number.parse() == Ok(id),
         None => pattern.eq_ignore_ascii_case(name),
     };
+    if name.starts_with('+') || name.starts_with("%:") {
+        return caller.should_match_unresolved;
+    }
     match name.strip_prefix('%') {
-        _ if name.starts_with('+') || name.starts_with("%:") => caller.should_match_unresolved,
         Some(group) => caller.groups.iter().any(|(name, id)| matches_name_or_id(group, name, *id)),
         None => matches_name_or_id(name, caller.name, caller.id),
     }
@@ -243,7 +251,7 @@ fn matches_host(name: &str, caller: &Caller) -> bool {
 /// directory.
 fn matches_command(entry: &str, command: &str) -> bool {
     let (path, arguments) = entry.split_once(char::is_whitespace).unwrap_or((entry, ""));
-    let path = path.strip_prefix("/usr").unwrap_or(path);
+    let path = path.trim_prefix("/usr");
     let is_in_directory =
         path.ends_with('/') && command.strip_prefix(path).is_some_and(|name| !name.contains('/'));
     (is_in_directory || Syntax::Glob.matches(path, command)) && SHELL_ARGUMENTS.contains(&arguments.trim())

@@ -69,8 +69,11 @@ fn parse_assignment(file: &str, line: u32, content: &str) -> Option<Assignment> 
         // Only `-key` is valid without a value.
         None => (content.starts_with('-').then_some(content)?, None),
     };
-    let key = normalize_key(key.strip_prefix('-').unwrap_or(key).trim());
-    (!key.is_empty()).then(|| Assignment { file: file.to_owned(), line, key, value })
+    let key = normalize_key(key.trim_prefix('-').trim());
+    if key.is_empty() {
+        return None;
+    }
+    Some(Assignment { file: file.to_owned(), line, key, value })
 }
 
 /// Converts a key to its slash-separated form. The first `.` or `/` determines the separator, and the other
@@ -130,7 +133,8 @@ pub fn effective_assignment<'a>(
 
 /// Whether a glob pattern matches a key. No wildcard matches a slash.
 fn matches_key(pattern: &str, key: &str) -> bool {
-    let (mut pattern_parts, mut key_parts) = (pattern.split('/'), key.split('/'));
+    let mut pattern_parts = pattern.split('/');
+    let mut key_parts = key.split('/');
     loop {
         match (pattern_parts.next(), key_parts.next()) {
             (None, None) => return true,

@@ -62,7 +62,8 @@ fn limit_filters() -> [Fun<BoundedData>; 5] {
     [
         run(("__step", v(0), |cv| bome(count_step(cv.0.data(), &cv.1).map(|()| Val::Bool(true))))),
         run(("__times", v(2), |mut cv| {
-            let (right, left) = (cv.0.pop_var(), cv.0.pop_var());
+            let right = cv.0.pop_var();
+            let left = cv.0.pop_var();
             bome(checked_multiply(left, right))
         })),
         run(("__text", v(0), |cv| {
@@ -126,7 +127,8 @@ fn checked_multiply(left: Val, right: Val) -> ValR<Val> {
 
 /// Checks that a JSON text is within the nesting limit. Skips strings and `#` comments, as jaq's parser does.
 pub(crate) fn check_json_depth(json: &[u8]) -> Result<(), String> {
-    let (mut depth, mut bytes) = (0_usize, json.iter());
+    let mut depth = 0_usize;
+    let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => {

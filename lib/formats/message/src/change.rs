@@ -214,7 +214,8 @@ impl<'a> ObjectFields<'a> {
             "m" => Op::Message,
             _ => return None,
         };
-        let (before, after) = (self.get("before"), self.get("after"));
+        let before = self.get("before");
+        let after = self.get("after");
         let is_native = self.is_record("row_change");
         // An audit table may also have the columns op, before and after, but it has other columns too.
         let has_source = as_object(self.get("source")).is_some();
@@ -223,14 +224,18 @@ impl<'a> ObjectFields<'a> {
         } else {
             has_source || self.has_only(&ENVELOPE_FIELDS)
         };
-        (is_native || is_debezium).then(|| Change {
-            op,
-            is_native,
-            path,
-            before: as_object(before),
-            after: as_object(after),
-            json_nulls: if let Value::Array(names) = self.get("json_nulls") { Some(names) } else { None },
-        })
+        if is_native || is_debezium {
+            Some(Change {
+                op,
+                is_native,
+                path,
+                before: as_object(before),
+                after: as_object(after),
+                json_nulls: if let Value::Array(names) = self.get("json_nulls") { Some(names) } else { None },
+            })
+        } else {
+            None
+        }
     }
 }
 
@@ -311,8 +316,8 @@ impl PlainRowGuard {
         let message_value = ObjectFields::parse(line).and_then(|message| as_object(message.get("value")));
         let record =
             message_value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
-        let (mut envelope_values, mut row_values) =
-            (self.selector.empty_slots(), self.selector.empty_slots());
+        let mut envelope_values = self.selector.empty_slots();
+        let mut row_values = self.selector.empty_slots();
         // Cannot fail: both objects were parsed above.
         let _ = (
             self.selector.extract(record, &mut envelope_values),
@@ -320,10 +325,10 @@ impl PlainRowGuard {
         );
         let is_only_in_row =
             |slot: usize| envelope_values[slot] == Value::Missing && row_values[slot] != Value::Missing;
-        self.paths
-            .iter()
-            .find(|(_, slot)| is_only_in_row(*slot))
-            .map_or(Ok(()), |(path, _)| Err(UnexpectedChangeRecord(path.clone())))
+        if let Some((path, _)) = self.paths.iter().find(|(_, slot)| is_only_in_row(*slot)) {
+            return Err(UnexpectedChangeRecord(path.clone()));
+        }
+        Ok(())
     }
 }
 

@@ -21,7 +21,8 @@ pub fn read(line: &[u8]) -> Result<Message<'static>, DecodeError> {
     if line.is_ascii() {
         return parse_escaped(line);
     }
-    let escape_byte = |byte: u8| char::from_u32(ESCAPED_BYTE_BASE + u32::from(byte)).filter(|_| byte >= 0x80);
+    let escape_byte =
+        |byte: u8| if byte >= 0x80 { char::from_u32(ESCAPED_BYTE_BASE + u32::from(byte)) } else { None };
     let escaped_line: String =
         line.iter().map(|&byte| escape_byte(byte).unwrap_or(char::from(byte))).collect();
     parse_escaped(escaped_line.as_bytes())

@@ -155,7 +155,7 @@ fn parse_timestamp_ms(value: &Value) -> Option<i64> {
         Value::Text(text) => values::time::parse_micros(&text.decode())?.div_euclid(1000),
         value => parse_integer(value)?,
     };
-    (time_ms >= 0).then_some(time_ms)
+    if time_ms >= 0 { Some(time_ms) } else { None }
 }
 
 /// Returns the bytes of a JSON value exactly as written in the line, or `None` for null.

@@ -85,7 +85,8 @@ impl Writer {
         let Some(time_ms) = time_ms.filter(|time_ms| (0..=MAX_RFC3339_MS).contains(time_ms)) else {
             return write_integer(time_ms, line);
         };
-        let (second, millis) = (time_ms / 1000, time_ms % 1000);
+        let second = time_ms / 1000;
+        let millis = time_ms % 1000;
         if self.cached_second != Some(second) {
             self.cached_second = Some(second);
             self.cached_prefix.clear();

@@ -117,7 +117,9 @@ impl PathNode {
     /// Visits the slots of this node and its descendants.
     pub(crate) fn for_each_slot(&self, visit: &mut impl FnMut(usize)) {
         self.slot.into_iter().for_each(&mut *visit);
-        self.children.iter().for_each(|child| child.for_each_slot(visit));
+        for child in &self.children {
+            child.for_each_slot(visit);
+        }
     }
 }
 
@@ -172,7 +174,8 @@ mod tests {
     #[test]
     fn extracts_an_object_and_a_field_inside_it() {
         let mut selector = FieldSelector::new();
-        let (object_slot, nested_slot) = (selector.select("m").unwrap(), selector.select("m.x").unwrap());
+        let object_slot = selector.select("m").unwrap();
+        let nested_slot = selector.select("m.x").unwrap();
         let mut slots = selector.empty_slots();
         selector.extract(br#"{"m": {"x": "1"} }"#, &mut slots).unwrap();
         assert_eq!(slots[object_slot], Value::Object(r#"{"x": "1"}"#));
@@ -182,7 +185,8 @@ mod tests {
     #[test]
     fn the_last_duplicate_key_replaces_the_value_and_its_nested_fields() {
         let mut selector = FieldSelector::new();
-        let (x, y) = (selector.select("m.x").unwrap(), selector.select("y").unwrap());
+        let x = selector.select("m.x").unwrap();
+        let y = selector.select("y").unwrap();
         let mut slots = selector.empty_slots();
         selector.extract(br#"{"y":1,"m":{"x":1},"\u0079":2,"m":{"z":3}}"#, &mut slots).unwrap();
         assert_eq!((slots[x], slots[y]), (Value::Missing, Value::Number("2")));

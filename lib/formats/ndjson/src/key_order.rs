@@ -46,18 +46,19 @@ mod tests {
             values.push(value);
             values.len() == index + 1
         });
-        is_match.then_some(values)
+        if is_match { Some(values) } else { None }
     }
 
     fn general_values(line: &[u8]) -> Option<Vec<Value<'_>>> {
-        let (mut values, mut has_other_key) = (vec![Value::Missing; NAMES.len()], false);
+        let mut values = vec![Value::Missing; NAMES.len()];
+        let mut has_other_key = false;
         let result = crate::for_each_field(line, |key, value| {
             match NAMES.iter().position(|name| *name == key.decode()) {
                 Some(index) => values[index] = value,
                 None => has_other_key = true,
             }
         });
-        (result.is_ok() && !has_other_key).then_some(values)
+        if result.is_ok() && !has_other_key { Some(values) } else { None }
     }
 
     #[test]

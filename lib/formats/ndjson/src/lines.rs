@@ -163,14 +163,19 @@ impl<R: Read> LineReader<R> {
         let buffered_bytes = &self.buffer[self.start..self.end];
         let length = memchr::memrchr(b'\n', buffered_bytes).filter(|_| self.dropped_bytes == 0)? + 1;
         // The block takes over the buffer, and the trailing partial line moves to the recycled one.
-        let (start, end) = (self.start, self.start + length);
+        let start = self.start;
+        let end = self.start + length;
         let partial_len = self.end - end;
         let mut bytes = recycled.bytes;
         bytes.resize(bytes.len().max(partial_len), 0);
         bytes[..partial_len].copy_from_slice(&self.buffer[end..self.end]);
         std::mem::swap(&mut self.buffer, &mut bytes);
-        (self.start, self.end, self.search_start) = (0, partial_len, partial_len);
-        let (offset, preceding_lines, max_line_bytes) = (self.offset, self.line_count, self.max_line_bytes);
+        self.start = 0;
+        self.end = partial_len;
+        self.search_start = partial_len;
+        let offset = self.offset;
+        let preceding_lines = self.line_count;
+        let max_line_bytes = self.max_line_bytes;
         let block = LineBlock { bytes, start, end, offset, preceding_lines, max_line_bytes };
         self.line_count += crate::simd::count_newlines(block.bytes());
         self.offset += length as u64;
@@ -268,7 +273,9 @@ impl<R: Read> LineReader<R> {
                 .extend_from_slice(&self.buffer[self.start..self.start + TRUNCATED_LINE_BYTES]);
         }
         self.dropped_bytes += (self.end - self.start) as u64;
-        (self.start, self.end, self.search_start) = (0, 0, 0);
+        self.start = 0;
+        self.end = 0;
+        self.search_start = 0;
     }
 }
 
@@ -336,7 +343,8 @@ mod tests {
         input_bytes.extend_from_slice(b"\nfive\nsix");
         for step in [1, 2, 3, 5, 100, 6000] {
             let mut reader = LineReader::new(ChunkedReader(&input_bytes, step), 2000);
-            let (mut collected_lines, mut recycled_block) = (Vec::new(), LineBlock::default());
+            let mut collected_lines = Vec::new();
+            let mut recycled_block = LineBlock::default();
             let mut collect = |line: Line| {
                 collected_lines.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
             };

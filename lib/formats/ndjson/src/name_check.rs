@@ -120,7 +120,9 @@ impl FieldNameChecker {
         if self.has_checked_rows {
             // A string value equal to the name also matches. At worst, that suppresses one final warning.
             let unseen_fields = self.fields.iter_mut().filter(|field| !field.is_seen);
-            unseen_fields.for_each(|field| field.is_seen = field.key_finder.find(lines).is_some());
+            for field in unseen_fields {
+                field.is_seen = field.key_finder.find(lines).is_some();
+            }
             return Ok(());
         }
         let end = if is_eof { Some(lines.len()) } else { memchr::memrchr(b'\n', lines) };
@@ -152,8 +154,9 @@ impl FieldNameChecker {
                 }
             }
             let field = &mut self.fields[index];
-            if let Some(similar_path) =
-                similar_path.filter(|_| !field.is_seen && !field.path.starts_with('/'))
+            if !field.is_seen
+                && !field.path.starts_with('/')
+                && let Some(similar_path) = similar_path
             {
                 return Err(MisspelledField {
                     origin: field.origin.clone(),
@@ -206,7 +209,8 @@ impl ExpectedField {
     /// Looks up the path from its segment with the index `first_depth` on.
     fn lookup_from(&self, mut object: &[u8], first_depth: usize) -> FieldLookup {
         for (depth, name) in self.segments.iter().enumerate().skip(first_depth) {
-            let (mut matched_value, mut similar_name) = (Value::Missing, None);
+            let mut matched_value = Value::Missing;
+            let mut similar_name = None;
             let scan_result = for_each_field(object, |key, value| match &*key.decode() {
                 key if key == name => matched_value = value,
                 key if is_likely_typo(name, key) => similar_name = Some(key.to_owned()),
@@ -235,7 +239,9 @@ impl ExpectedField {
 
 /// Returns the newest row of a change record, in which commands also look for their fields.
 fn changed_row(object: &[u8]) -> Option<&[u8]> {
-    let (mut has_op, mut row, mut payload) = (false, None, None);
+    let mut has_op = false;
+    let mut row = None;
+    let mut payload = None;
     for_each_field(object, |key, value| match (&*key.decode(), value) {
         ("op", Value::Text(_)) => has_op = true,
         ("after", Value::Object(after)) => row = Some(after),
@@ -276,13 +282,15 @@ pub fn is_similar_name(left: &str, right: &str) -> bool {
 pub fn is_likely_typo(left: &str, right: &str) -> bool {
     let normalize =
         |name: &str| name.chars().filter(|c| !"_- ".contains(*c)).flat_map(char::to_lowercase).collect();
-    let (left, right): (Vec<char>, Vec<char>) = (normalize(left), normalize(right));
+    let left: Vec<char> = normalize(left);
+    let right: Vec<char> = normalize(right);
     if left == right {
         return true;
     }
     let (shorter_name, longer_name) = if left.len() <= right.len() { (left, right) } else { (right, left) };
     let prefix_len = shorter_name.iter().zip(&longer_name).take_while(|(a, b)| a == b).count();
-    let (shorter_tail, longer_tail) = (&shorter_name[prefix_len..], &longer_name[prefix_len..]);
+    let shorter_tail = &shorter_name[prefix_len..];
+    let longer_tail = &longer_name[prefix_len..];
     let differs_at_digit =
         [shorter_tail, longer_tail].iter().any(|rest| rest.first().is_some_and(char::is_ascii_digit));
     let longer_len = prefix_len + longer_tail.len();
@@ -306,7 +314,9 @@ mod tests {
 
     fn check_paths(paths: &[&str], lines: &str) -> Result<Vec<String>, String> {
         let mut checker = FieldNameChecker::new();
-        paths.iter().for_each(|path| checker.add_field("mask", path).unwrap());
+        for path in paths {
+            checker.add_field("mask", path).unwrap();
+        }
         checker.check_lines(lines.as_bytes(), true).map_err(|error| error.suggestion)?;
         Ok(checker.missing_fields().map(|(_, path)| path.to_owned()).collect())
     }

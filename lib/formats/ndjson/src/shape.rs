@@ -171,7 +171,8 @@ impl ShapeCache {
             target = self.states.get(&identity).copied().unwrap_or_else(|| self.add_state(origin));
             self.states.insert(identity, target);
         }
-        let (last, edge) = (self.edges_of(state).last()?, Edge { target, ..edge });
+        let last = self.edges_of(state).last()?;
+        let edge = Edge { target, ..edge };
         if self.edges[last].kind == ValueKind::Unknown {
             self.edges[last] = edge;
         } else {

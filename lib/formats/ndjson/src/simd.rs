@@ -100,7 +100,8 @@ impl Instructions for Baseline {
 
     #[inline]
     fn equal_mask(self, block: &Block, other: &Block) -> u32 {
-        let ((chunks, _), (others, _)) = (block.as_chunks(), other.as_chunks());
+        let (chunks, _) = block.as_chunks();
+        let (others, _) = other.as_chunks();
         equal_mask(&chunks[0], &others[0]) | equal_mask(&chunks[1], &others[1]) << CHUNK_BYTES
     }
 }
@@ -121,7 +122,10 @@ mod avx2 {
 
     impl Avx2 {
         pub(crate) fn detect() -> Option<Self> {
-            (is_x86_feature_detected!("avx2") && is_x86_feature_detected!("bmi1")).then_some(Self(()))
+            if !is_x86_feature_detected!("avx2") || !is_x86_feature_detected!("bmi1") {
+                return None;
+            }
+            Some(Self(()))
         }
 
         /// Calls `work`, and compiles what is inlined into it with these instructions.
@@ -154,8 +158,8 @@ mod avx2 {
         fn equal_mask(self, block: &Block, other: &Block) -> u32 {
             // SAFETY: as in `special_mask`.
             unsafe {
-                let (bytes, other) =
-                    (_mm256_loadu_si256(block.as_ptr().cast()), _mm256_loadu_si256(other.as_ptr().cast()));
+                let bytes = _mm256_loadu_si256(block.as_ptr().cast());
+                let other = _mm256_loadu_si256(other.as_ptr().cast());
                 _mm256_movemask_epi8(_mm256_cmpeq_epi8(bytes, other)).cast_unsigned()
             }
         }
@@ -190,8 +194,8 @@ mod sse2 {
     pub(crate) fn equal_mask(chunk: &Chunk, other: &Chunk) -> u32 {
         // SAFETY: as in `special_mask`.
         unsafe {
-            let (bytes, other) =
-                (_mm_loadu_si128(chunk.as_ptr().cast()), _mm_loadu_si128(other.as_ptr().cast()));
+            let bytes = _mm_loadu_si128(chunk.as_ptr().cast());
+            let other = _mm_loadu_si128(other.as_ptr().cast());
             _mm_movemask_epi8(_mm_cmpeq_epi8(bytes, other)).cast_unsigned()
         }
     }
@@ -271,7 +275,8 @@ mod tests {
                 chunk[index] = byte;
                 let special = expected(&chunk, |byte| byte < 0x20 || byte == b'"' || byte == b'\\');
                 assert_eq!([special_mask(&chunk), portable::special_mask(&chunk)], [special; 2], "{chunk:?}");
-                let (fives, other) = (expected(&chunk, |byte| byte == b'5'), &[b'5'; CHUNK_BYTES]);
+                let fives = expected(&chunk, |byte| byte == b'5');
+                let other = &[b'5'; CHUNK_BYTES];
                 assert_eq!(
                     [equal_mask(&chunk, other), portable::equal_mask(&chunk, other)],
                     [fives; 2],
@@ -310,7 +315,8 @@ mod tests {
     fn every_instruction_set_classifies_blocks() {
         fn check(instructions: impl Instructions) {
             for (byte, index) in (0..=255).flat_map(|byte| (0..BLOCK_BYTES).map(move |index| (byte, index))) {
-                let (mut block, other) = ([b' '; BLOCK_BYTES], [b' '; BLOCK_BYTES]);
+                let mut block = [b' '; BLOCK_BYTES];
+                let other = [b' '; BLOCK_BYTES];
                 block[index] = byte;
                 let is_special = byte < 0x20 || byte == b'"' || byte == b'\\';
                 assert_eq!(instructions.special_mask(&block), u32::from(is_special) << index, "{block:?}");

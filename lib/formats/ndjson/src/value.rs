@@ -70,7 +70,7 @@ impl<'a> RawString<'a> {
     /// Returns the content if the string has no escapes, otherwise `None`.
     #[inline]
     pub fn as_plain_str(&self) -> Option<&'a str> {
-        (!self.has_escapes).then(|| self.raw())
+        if self.has_escapes { None } else { Some(self.raw()) }
     }
 
     /// Returns the raw JSON text, including quotes and escapes.
@@ -93,7 +93,8 @@ pub(crate) static ESCAPED_BYTES: [u8; 256] = byte_table(SHORT_ESCAPES[0], SHORT_
 static ESCAPE_LETTERS: [u8; 256] = byte_table(SHORT_ESCAPES[1], SHORT_ESCAPES[0]);
 
 const fn byte_table(keys: &[u8], values: &[u8]) -> [u8; 256] {
-    let (mut table, mut index) = ([0; 256], 0);
+    let mut table = [0; 256];
+    let mut index = 0;
     while index < keys.len() {
         table[keys[index] as usize] = values[index];
         index += 1;
@@ -103,7 +104,8 @@ const fn byte_table(keys: &[u8], values: &[u8]) -> [u8; 256] {
 
 /// Resolves the escapes of a string that the scanner has validated.
 pub(crate) fn unescape(raw: &str) -> String {
-    let (mut text, mut start) = (String::with_capacity(raw.len()), 0);
+    let mut text = String::with_capacity(raw.len());
+    let mut start = 0;
     loop {
         let backslash = find_special_byte(raw.as_bytes(), start);
         text.push_str(&raw[start..backslash]);
@@ -136,7 +138,8 @@ pub fn quote(text: &str, line: &mut Vec<u8>) {
 /// Appends `text` to `line` with JSON escapes, but without the surrounding quotes.
 #[inline]
 pub fn escape(text: &str, line: &mut Vec<u8>) {
-    let (bytes, mut start) = (text.as_bytes(), 0);
+    let bytes = text.as_bytes();
+    let mut start = 0;
     loop {
         let end = find_special_byte(bytes, start);
         line.extend_from_slice(&bytes[start..end]);

@@ -135,10 +135,12 @@ fn check_cached_against_uncached(text: &str, omitted_path: &str) -> Result<(), T
     for path in SELECTED_PATHS.into_iter().filter(|path| *path != omitted_path) {
         selector.select(path).expect("a path");
     }
-    let (mut stream_cache, mut uncached_slots, mut stream_slots) =
-        (ShapeCache::default(), selector.empty_slots(), selector.empty_slots());
+    let mut stream_cache = ShapeCache::default();
+    let mut uncached_slots = selector.empty_slots();
+    let mut stream_slots = selector.empty_slots();
     // This one gets full, and uses the portable instructions.
-    let (mut line_cache, mut line_slots) = (ShapeCache::with_max_edges(24), selector.empty_slots());
+    let mut line_cache = ShapeCache::with_max_edges(24);
+    let mut line_slots = selector.empty_slots();
     #[cfg(target_arch = "x86_64")]
     line_cache.avx2.take();
     let mut remaining_text = text;

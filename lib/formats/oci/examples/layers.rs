@@ -27,8 +27,9 @@ fn main() -> Result<()> {
         let unpack = |layer: &oci::Layer| -> Result<u64> {
             let Some(blob) = &layer.blob else { return Ok(0) };
             let compressed_blob = BufReader::with_capacity(256 << 10, source.store.open_blob(blob, 0)?);
-            let (mut stream, mut buffer, mut total_bytes) =
-                (MultiGzDecoder::new(compressed_blob), vec![0; 256 << 10], 0);
+            let mut stream = MultiGzDecoder::new(compressed_blob);
+            let mut buffer = vec![0; 256 << 10];
+            let mut total_bytes = 0;
             loop {
                 match stream.read(&mut buffer)? {
                     0 => return Ok(total_bytes),

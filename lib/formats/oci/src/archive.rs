@@ -72,8 +72,11 @@ impl Archive {
                 }
                 // Docker stores a repeated layer only once and links to it.
                 b'1' | b'2' => {
-                    let last_slash =
-                        name.iter().rposition(|&byte| byte == b'/').filter(|_| member.type_flag == b'2');
+                    let last_slash = if member.type_flag == b'2' {
+                        name.iter().rposition(|&byte| byte == b'/')
+                    } else {
+                        None
+                    };
                     let raw_target = [&name[..last_slash.map_or(0, |slash| slash + 1)], &tar.link].concat();
                     let mut target = Vec::new();
                     normalize_path(&raw_target, &mut target, &limits)?;

@@ -68,7 +68,8 @@ impl Image {
                 config.platform
             )));
         }
-        let (blobs, diff_ids) = (&manifest.layers, &config.rootfs.diff_ids);
+        let blobs = &manifest.layers;
+        let diff_ids = &config.rootfs.diff_ids;
         if blobs.len() != diff_ids.len() {
             let reason = format!("{} layers, but {} in its config", blobs.len(), diff_ids.len());
             return Err(Error::Unreadable(format!("{}: {reason}", descriptor.digest)));
@@ -83,7 +84,7 @@ impl Image {
             };
         let layers =
             blobs.iter().zip(diff_ids).enumerate().zip(config.layer_commands()).map(build_layer).collect();
-        let digest = (!source.is_synthesized).then(|| descriptor.digest.clone());
+        let digest = if source.is_synthesized { None } else { Some(descriptor.digest.clone()) };
         Ok(Self {
             digest,
             manifest: Some(manifest),
@@ -103,8 +104,9 @@ impl Image {
     /// Builds the `image` output record, or returns `None` for a root file system directory. `target` is the
     /// location as the user wrote it, and `tags` are the image's names at that location.
     pub fn to_record(&self, target: &str, tags: &[String]) -> Option<delivery_records::Image> {
-        let (manifest, config, descriptor) =
-            (self.manifest.as_ref()?, self.config.as_ref()?, self.manifest_descriptor.as_ref()?);
+        let manifest = self.manifest.as_ref()?;
+        let config = self.config.as_ref()?;
+        let descriptor = self.manifest_descriptor.as_ref()?;
         let layer_record = |(blob, diff_id): (&Descriptor, &Digest)| delivery_records::ImageLayer {
             digest: blob.digest.to_string(),
             diff_id: diff_id.to_string(),
@@ -116,7 +118,7 @@ impl Image {
             digest: self.digest.as_ref().map(Digest::to_string),
             config_digest: manifest.config.digest.to_string(),
             media_type: descriptor.media_type.clone(),
-            platform: (!config.platform.os.is_empty()).then(|| config.platform.to_string()),
+            platform: if config.platform.os.is_empty() { None } else { Some(config.platform.to_string()) },
             size_bytes: manifest.size().saturating_add(descriptor.size),
             layers: manifest.layers.iter().zip(&config.rootfs.diff_ids).map(layer_record).collect(),
             tags: tags.to_owned(),
@@ -222,7 +224,8 @@ pub fn par_map_layers<T: Send>(
 ) -> Result<Vec<T>> {
     let mut layer_order: Vec<usize> = (0..layers.len()).collect();
     layer_order.sort_by_key(|&layer| layers[layer].read_order());
-    let (next_index, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let next_index = AtomicUsize::new(0);
+    let has_failed = AtomicBool::new(false);
     let results = Mutex::new(Vec::with_capacity(layers.len()));
     let worker = || {
         while let Some(&layer) = layer_order.get(next_index.fetch_add(1, Ordering::Relaxed))

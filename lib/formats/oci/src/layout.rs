@@ -108,7 +108,8 @@ impl Layout {
         let blob_path = self.prepare_blob_file(blob)?;
         let sibling_path =
             |extension| blob_path.with_file_name(format!(".{}.{extension}", blob.digest.hex()));
-        let (partial_path, lock_path) = (sibling_path("part"), sibling_path("lock"));
+        let partial_path = sibling_path("part");
+        let lock_path = sibling_path("lock");
         let _lock = Lock::acquire(&lock_path)?;
         if !self.has_blob(blob)? {
             loop {
@@ -189,7 +190,8 @@ fn complete_partial_blob(
     let mut length = io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut hasher)
         .map_err(io_error(partial_path))?;
     if length > blob.size {
-        (length, hasher) = (0, Hasher::new(blob.digest.algorithm()));
+        length = 0;
+        hasher = Hasher::new(blob.digest.algorithm());
         file.set_len(0).map_err(io_error(partial_path))?;
     }
     file.seek(SeekFrom::Start(length)).map_err(io_error(partial_path))?;

@@ -102,7 +102,7 @@ impl ImageLocation {
             // Standard input can be read only once.
             Self::Archive { file, .. } | Self::DockerArchive { file, .. } if file.is_file() => {
                 let archive = Archive::open(&file)?;
-                archive.contains("index.json").then(|| archive.index()).transpose()?
+                if archive.contains("index.json") { Some(archive.index()?) } else { None }
             }
             _ => None,
         };

@@ -180,7 +180,10 @@ impl LayerOutline {
             link_targets: targets.to_owned(),
         };
         let is_sorted = outline.entries.is_sorted() && outline.links.is_sorted_by_key(|link| link.hash);
-        (is_sorted && outline.link_targets.len() == counts[2]).then_some(outline)
+        if !is_sorted || outline.link_targets.len() != counts[2] {
+            return None;
+        }
+        Some(outline)
     }
 }
 

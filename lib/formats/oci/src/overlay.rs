@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn replacing_a_directory_with_a_file_hides_its_content() {
-        let (base_layer, top_layer) = (outline(&[("a/b", FILE_ENTRY)]), outline(&[("a", FILE_ENTRY)]));
+        let base_layer = outline(&[("a/b", FILE_ENTRY)]);
+        let top_layer = outline(&[("a", FILE_ENTRY)]);
         assert!(!Overlay::new([&base_layer, &top_layer]).is_visible(0, b"a/b"));
         // If a higher layer recreates the directory, only the new content is visible.
         let third_layer = outline(&[("a", EntryKind::Directory), ("a/c", FILE_ENTRY)]);
@@ -211,8 +212,8 @@ mod tests {
 
     #[test]
     fn the_whole_root_can_be_opaque() {
-        let (base_layer, top_layer) =
-            (outline(&[("a", FILE_ENTRY)]), outline(&[("", EntryKind::Opaque), ("b", FILE_ENTRY)]));
+        let base_layer = outline(&[("a", FILE_ENTRY)]);
+        let top_layer = outline(&[("", EntryKind::Opaque), ("b", FILE_ENTRY)]);
         let overlay = Overlay::new([&base_layer, &top_layer]);
         assert!(!overlay.is_visible(0, b"a") && overlay.is_visible(1, b"b"));
         assert_eq!(locate(&overlay, "a"), None);
@@ -220,10 +221,9 @@ mod tests {
 
     #[test]
     fn a_whiteout_does_not_affect_its_own_layer() {
-        let (base_layer, top_layer) = (
-            outline(&[("a/b", FILE_ENTRY)]),
-            outline(&[("a", EntryKind::Whiteout), ("a", EntryKind::Directory), ("a/c", FILE_ENTRY)]),
-        );
+        let base_layer = outline(&[("a/b", FILE_ENTRY)]);
+        let top_layer =
+            outline(&[("a", EntryKind::Whiteout), ("a", EntryKind::Directory), ("a/c", FILE_ENTRY)]);
         let overlay = Overlay::new([&base_layer, &top_layer]);
         assert_eq!((locate(&overlay, "a/b"), locate(&overlay, "a/c")), (None, Some((1, "a/c".into()))));
     }

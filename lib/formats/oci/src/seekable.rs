@@ -56,7 +56,8 @@ impl SeekableFile {
         let mut magic = [0; 8];
         let length = file.read_at(&mut magic, 0).map_err(Error::io(path))?;
         let compression = Compression::detect(&magic[..length])?;
-        let (file, idle_decoders) = (Arc::new(file), Mutex::default());
+        let file = Arc::new(file);
+        let idle_decoders = Mutex::default();
         Ok(Self(Arc::new(SharedFile {
             file,
             path: path.to_owned(),

@@ -23,7 +23,8 @@ pub(crate) struct SparseMap {
 impl SparseMap {
     /// Validates that the segments are in order, lie inside the file and total at most `stored_bytes`.
     pub(crate) fn new(mut segments: Vec<(u64, u64)>, size: u64, stored_bytes: u64) -> Result<Self> {
-        let (mut previous_end, mut total_bytes) = (0_u64, 0_u64);
+        let mut previous_end = 0_u64;
+        let mut total_bytes = 0_u64;
         for &(offset, length) in &segments {
             let segment_end = offset
                 .checked_add(length)
@@ -99,11 +100,9 @@ impl PaxSparseRecords {
                 let numbers =
                     numbers.filter(|numbers| numbers.len() % 2 == 0).ok_or_else(invalid_map_error)?;
                 self.segments.clear();
-                numbers
-                    .as_chunks::<2>()
-                    .0
-                    .iter()
-                    .try_for_each(|pair| push_segment(&mut self.segments, (pair[0], pair[1])))?;
+                for pair in numbers.as_chunks::<2>().0 {
+                    push_segment(&mut self.segments, (pair[0], pair[1]))?;
+                }
             }
             _ => {}
         }

@@ -253,7 +253,8 @@ impl<I: TarInput> TarReader<I> {
         if skipped_bytes < self.unread_content_bytes {
             return Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()));
         }
-        (self.unread_content_bytes, self.padding) = (0, 0);
+        self.unread_content_bytes = 0;
+        self.padding = 0;
         Ok(())
     }
 }

@@ -17,7 +17,8 @@ pub(crate) fn walk_tar<I: TarInput>(
     limits: &Limits,
     mut visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
 ) -> Result<LayerOutline> {
-    let (mut path, mut link) = (Vec::new(), Vec::new());
+    let mut path = Vec::new();
+    let mut link = Vec::new();
     let mut builder = OutlineBuilder::new(limits);
     let mut sparse_bytes = 0_u64;
     while let Some(mut member) = tar.next_entry()? {

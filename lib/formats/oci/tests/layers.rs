@@ -127,7 +127,8 @@ fn reads_sparse_files_in_all_formats() {
         assert!(plain_tar.len() < 1 << 20, "tar did not store the file as sparse");
         let layout_dir = dir.path().join(index.to_string());
         write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&plain_tar, &plain_tar)]);
-        let (mut sparse_content, mut last_content) = (Vec::new(), String::new());
+        let mut sparse_content = Vec::new();
+        let mut last_content = String::new();
         let image = ImageLocation::Path(layout_dir).open_image(None).unwrap();
         image.layers[0]
             .walk(&Limits::default(), |entry, content| {
@@ -443,7 +444,8 @@ fn selects_a_platform_or_lists_the_available_ones() {
     }
     let location =
         |name: &str| ImageLocation::Layout { directory: dir.path().into(), name: Some(name.to_owned()) };
-    let (without_platform, location) = (location("2"), location("1"));
+    let without_platform = location("2");
+    let location = location("1");
     let s390x = location.open_image(Some(&"linux/s390x".parse().unwrap())).unwrap();
     assert_eq!(s390x.config.unwrap().platform.to_string(), "linux/s390x");
     let error = location.open_image(None).unwrap_err().to_string();
@@ -482,7 +484,9 @@ fn a_file_deleted_during_a_tree_walk_reads_as_empty() {
 fn image_with_layer(layer: &Descriptor, diff_id: &Digest, blobs: &[(&Descriptor, &[u8])]) -> Image {
     let store = MemoryStore::default();
     let put = |blob: &Descriptor, mut bytes: &[u8]| store.put(blob, &mut bytes).unwrap();
-    blobs.iter().for_each(|(blob, bytes)| put(blob, bytes));
+    for (blob, bytes) in blobs {
+        put(blob, bytes);
+    }
     let document = |media_type: &str, document: serde_json::Value| {
         let document_json = document.to_string();
         let blob = Descriptor::from_content(media_type, document_json.as_bytes());
@@ -569,7 +573,9 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
         }
         // Fix the checksums, or the reader would reject the headers before parsing them.
         let blocks = bytes.as_chunks_mut::<512>().0.iter_mut();
-        blocks.filter(|header| &header[257..262] == b"ustar").for_each(|header| set_checksum(header));
+        for header in blocks.filter(|header| &header[257..262] == b"ustar") {
+            set_checksum(header);
+        }
         bytes.truncate(bytes.len() - random(2) * random(bytes.len()));
         let store = MemoryStore::default();
         let root = write_image(&store, "1", &[(&bytes, &bytes)]);

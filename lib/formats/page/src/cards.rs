@@ -62,8 +62,8 @@ impl Row<'_> {
     }
 
     fn tile(&self) -> String {
-        let (first, (colour, state)) =
-            (self.part.columns.first().map_or("", |column| &column.name), self.state());
+        let first = self.part.columns.first().map_or("", |column| &column.name);
+        let (colour, state) = self.state();
         let lines: String =
             self.details(&[first, "status", "state"]).flat_map(|line| ["<br>".to_owned(), line]).collect();
         format!("<li class=\"{colour}\"><b>{}</b> <em>{state}</em>{lines}</li>\n", self.html(first))
@@ -143,7 +143,8 @@ pub(crate) fn flow(part: &Part) -> String {
             |name: &str| !name.is_empty() && step.text("reads").split(", ").any(|input| input == name);
         (0..steps.len()).filter(|other| is_read(steps[*other].text("writes"))).collect()
     };
-    let (writers, mut depths): (Vec<_>, _) = (steps.iter().map(writers).collect(), vec![0; steps.len()]);
+    let writers: Vec<_> = steps.iter().map(writers).collect();
+    let mut depths = vec![0; steps.len()];
     // A cycle ends with the rounds.
     for _ in 0..steps.len().min(20) {
         depths = writers
@@ -158,7 +159,7 @@ pub(crate) fn flow(part: &Part) -> String {
             .filter(|(_, own)| **own == depth)
             .map(|(step, _)| step.tile())
             .collect();
-        (!tiles.is_empty()).then(|| format!("<ul class=\"tiles\">\n{tiles}</ul>\n"))
+        if tiles.is_empty() { None } else { Some(format!("<ul class=\"tiles\">\n{tiles}</ul>\n")) }
     };
     format!(
         "<div class=\"flow\">\n{}</div>\n{}",

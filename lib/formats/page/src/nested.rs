@@ -6,7 +6,10 @@ use serde_json::Value;
 pub(crate) fn object_list(json: &str) -> Option<Vec<String>> {
     let items: Vec<Box<serde_json::value::RawValue>> = serde_json::from_str(json).ok()?;
     let is_object_list = !items.is_empty() && items.iter().all(|item| item.get().starts_with('{'));
-    is_object_list.then(|| items.iter().map(|item| item.get().to_owned()).collect())
+    if !is_object_list {
+        return None;
+    }
+    Some(items.iter().map(|item| item.get().to_owned()).collect())
 }
 
 /// Returns an array or object as text without JSON's punctuation; empty if it holds no value.

@@ -33,7 +33,8 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
         parts.len() < MIN_OVERVIEW_PARTS || !part.rows.is_empty() || part.heading.status.is_none()
     };
     for (number, part) in parts.iter().enumerate().filter(|(_, part)| is_shown(part)) {
-        let (heading, title) = (&part.heading, &heading_of(part));
+        let heading = &part.heading;
+        let title = &heading_of(part);
         let class = class_attribute(heading.status.map_or("", status_class));
         let _ = write!(body, "<section id=\"part-{number}\"{class}>\n<h2>{}</h2>\n", escape_xml(title));
         if let Some(text) = &heading.text {
@@ -90,18 +91,17 @@ fn overview(parts: &[Part]) -> String {
         ))
     };
     let link = |(number, part): (usize, &Part)| {
-        part.heading
-            .status
-            .is_none()
-            .then(|| format!("<a href=\"#part-{number}\">{}</a>", escape_xml(&heading_of(part))))
+        if part.heading.status.is_none() {
+            Some(format!("<a href=\"#part-{number}\">{}</a>", escape_xml(&heading_of(part))))
+        } else {
+            None
+        }
     };
     if parts.len() < MIN_OVERVIEW_PARTS {
         return String::new();
     }
-    let (entries, links): (String, Vec<_>) = (
-        parts.iter().enumerate().filter_map(entry).collect(),
-        parts.iter().enumerate().filter_map(link).collect(),
-    );
+    let entries: String = parts.iter().enumerate().filter_map(entry).collect();
+    let links: Vec<_> = parts.iter().enumerate().filter_map(link).collect();
     format!(
         "<nav aria-label=\"Overview\"><ul class=\"tiles\">\n{entries}</ul><p>{}</p></nav>\n",
         links.join(" · ")
@@ -136,7 +136,9 @@ fn render_chart(part: &Part, drawing: ChartKind) -> crate::plot::Result<String> 
         let has_dates = |col: &usize| {
             part.rows.iter().all(|row| row[*col] == Cell::Empty || day_micros(&row[*col]).is_some())
         };
-        (0..columns.len()).find(has_dates).into_iter().for_each(|col| columns[col].kind = ColumnKind::Time);
+        if let Some(col) = (0..columns.len()).find(has_dates) {
+            columns[col].kind = ColumnKind::Time;
+        }
     }
     let mut rows = ChartData::new(
         "",
@@ -202,7 +204,8 @@ fn render_table(part: &Part) -> String {
     }
     let _ = write!(table, "<div><table{}>\n<tr>", class_attribute(if is_wide { "wide" } else { "" }));
     for &col in &columns {
-        let (column, day) = (&part.columns[col], &days[col]);
+        let column = &part.columns[col];
+        let day = &days[col];
         let day = day.as_ref().map_or_else(String::new, |day| format!(" <small>{day} UTC</small>"));
         let _ = write!(table, "<th{}>{}{day}", class_attribute(alignment_class(column)), name_of(col));
     }
@@ -261,8 +264,10 @@ fn common_day(part: &Part, col: usize) -> Option<String> {
     // A lone date, such as the end of a waiver, belongs in its cell.
     let is_single_day =
         part.rows.len() > 2 && part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first_day);
-    is_single_day
-        .then(|| cell_format::format_time(first_day * values::time::MICROS_PER_DAY, true)[..10].to_owned())
+    if !is_single_day {
+        return None;
+    }
+    Some(cell_format::format_time(first_day * values::time::MICROS_PER_DAY, true)[..10].to_owned())
 }
 
 #[cfg(test)]

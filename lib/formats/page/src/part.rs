@@ -192,8 +192,11 @@ impl Part {
                 let Cell::Nested(json) = &row[col] else { continue };
                 let Some(objects) = nested::object_list(json) else { continue };
                 for object in objects {
-                    let parent =
-                        has_several_rows.then(|| (format!("of {}", self.columns[0].name), row[0].clone()));
+                    let parent = if has_several_rows {
+                        Some((format!("of {}", self.columns[0].name), row[0].clone()))
+                    } else {
+                        None
+                    };
                     let (_, fields) = parse_record(object.as_bytes()).map_err(|error| error.to_string())?;
                     list.add_row(parent.into_iter().chain(fields).collect());
                     if list.rows.len().saturating_mul(list.columns.len()) > MAX_CELLS {
@@ -205,7 +208,9 @@ impl Part {
                 }
                 row[col] = Cell::Empty;
             }
-            lists.extend((!list.rows.is_empty()).then_some(list));
+            if !list.rows.is_empty() {
+                lists.push(list);
+            }
         }
         lists.sort_by_key(|list| (!list.heading.title.ends_with(": upgrades"), list.rows.len()));
         Ok(lists)
@@ -249,7 +254,9 @@ impl Part {
         for col in (0..self.columns.len()).rev() {
             if !SHOWN_FINDING_FIELDS.split(' ').any(|name| name == self.columns[col].name) {
                 hidden_columns.insert(0, self.columns.remove(col).name);
-                self.rows.iter_mut().for_each(|row| drop(row.remove(col)));
+                for row in &mut self.rows {
+                    drop(row.remove(col));
+                }
             }
         }
         if !hidden_columns.is_empty() {
@@ -276,7 +283,9 @@ impl Part {
                 self.rows.iter().map(|row| &row[col]).filter(|cell| **cell != Cell::Empty).peekable();
             if cells.peek().is_none() {
                 self.columns.remove(col);
-                self.rows.iter_mut().for_each(|row| drop(row.remove(col)));
+                for row in &mut self.rows {
+                    drop(row.remove(col));
+                }
                 continue;
             }
             let all_cells = |predicate: fn(&Cell) -> bool| cells.clone().all(predicate);

@@ -133,7 +133,10 @@ fn parse_patterns(line: &str, keyword: &str) -> Option<Vec<String>> {
                 && pattern.chars().all(|c| c.is_ascii_graphic())
     };
     let is_known = name.trim_start_matches('\u{feff}').trim().eq_ignore_ascii_case(keyword);
-    (is_known && !patterns.is_empty() && patterns.iter().all(is_valid)).then_some(patterns)
+    if !is_known || patterns.is_empty() || !patterns.iter().all(is_valid) {
+        return None;
+    }
+    Some(patterns)
 }
 
 #[cfg(test)]

@@ -121,8 +121,8 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
     let mut in_subkey = false;
     for line in colon_listing.lines() {
         let colon_fields: Vec<_> = line.split(':').collect();
-        let (created_at, expires_at) =
-            (colon_fields[5].parse().unwrap_or_default(), colon_fields[6].parse().ok());
+        let created_at = colon_fields[5].parse().unwrap_or_default();
+        let expires_at = colon_fields[6].parse().ok();
         match colon_fields[0] {
             "pub" => {
                 in_subkey = false;
@@ -163,7 +163,9 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
         key.subkeys = sorted(std::mem::take(&mut key.subkeys));
         if key.is_revoked {
             // gpg marks every subkey of a revoked key as revoked.
-            key.subkeys.iter_mut().for_each(|sub| sub.3 = false);
+            for sub in &mut key.subkeys {
+                sub.3 = false;
+            }
         }
     }
     sorted_by_user_ids(keys)

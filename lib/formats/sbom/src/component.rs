@@ -28,8 +28,11 @@ const HARMLESS_PROPERTY: &str = "bareplane:harmless";
 /// Encodes the fields of a package other than URL, name, version and location as properties.
 pub(crate) fn package_properties(package: &Package) -> Vec<Property> {
     let layer = package.layer.as_ref().map(|layer| Property::new(LAYER_PROPERTY, layer.index.to_string()));
-    let confidence =
-        (package.confidence == Confidence::Low).then(|| Property::new("bareplane:confidence", "low"));
+    let confidence = if package.confidence == Confidence::Low {
+        Some(Property::new("bareplane:confidence", "low"))
+    } else {
+        None
+    };
     let owner = package.owner.as_ref().map(|owner| Property::new("bareplane:owner", owner));
     let replace = package.replace.as_ref().map(|replace| Property::new("bareplane:replace", replace));
     [layer, confidence, owner, replace].into_iter().flatten().collect()
@@ -61,7 +64,9 @@ pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
 pub(crate) fn parse_image_properties(
     properties: &[Property],
 ) -> (Vec<PackageLayer>, Vec<UnreadableFile>, Vec<UnreadableFile>) {
-    let (mut layers, mut unread_files, mut harmless_files) = (Vec::new(), Vec::new(), Vec::new());
+    let mut layers = Vec::new();
+    let mut unread_files = Vec::new();
+    let mut harmless_files = Vec::new();
     for Property { name, value } in properties {
         if name == UNREAD_PROPERTY {
             unread_files.extend(serde_json::from_str::<UnreadableFile>(value));

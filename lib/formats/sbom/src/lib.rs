@@ -98,8 +98,10 @@ impl Fault for Error {
 
     fn hint(&self) -> Option<String> {
         let hint = "use img-sbom's records, CycloneDX, SPDX, or Syft's JSON";
-        matches!(self, Self::Unsupported(_) | Self::ForeignFormat(_) | Self::UnknownFormat)
-            .then(|| hint.to_owned())
+        if !matches!(self, Self::Unsupported(_) | Self::ForeignFormat(_) | Self::UnknownFormat) {
+            return None;
+        }
+        Some(hint.to_owned())
     }
 }
 
@@ -177,7 +179,8 @@ fn read_records(text: &[u8]) -> Result<Option<Bom>, Error> {
     let lines =
         text.split(|&byte| byte == b'\n').enumerate().filter(|(_, line)| !line.trim_ascii().is_empty());
     let mut bom = Bom::default();
-    let (mut is_first, mut has_ended) = (true, false);
+    let mut is_first = true;
+    let mut has_ended = false;
     for (index, line) in lines {
         let record_error = |source| Error::Record { line: index + 1, source };
         let record: Value = match serde_json::from_slice(line) {

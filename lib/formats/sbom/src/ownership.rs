@@ -30,7 +30,7 @@ pub(crate) fn infer_owners(packages: &mut [Package]) {
 
 /// Splits the name of a distribution package, such as `python3.11-idna`, into language and project.
 fn language_name(name: &str) -> Option<(PackageType, &str)> {
-    if let Some(library) = name.strip_prefix("lib").and_then(|name| name.strip_suffix("-java")) {
+    if let Some(library) = name.strip_circumfix("lib", "-java") {
         return Some((PackageType::Maven, library));
     }
     let (prefix, project) = name.split_once('-')?;

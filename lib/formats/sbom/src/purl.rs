@@ -160,7 +160,7 @@ fn parse_purl(text: &str) -> Option<Purl> {
         qualifiers,
         subpath: percent_decode(subpath.trim_matches('/'))?,
     };
-    (!purl.name.is_empty() && !purl.kind.is_empty()).then_some(purl)
+    if !purl.name.is_empty() && !purl.kind.is_empty() { Some(purl) } else { None }
 }
 
 #[cfg(test)]

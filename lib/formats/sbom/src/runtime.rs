@@ -59,7 +59,7 @@ impl Runtime {
         match self {
             Self::Java => {
                 let version = version.split(['+', '-']).next().unwrap_or_default();
-                version.strip_prefix("1.").unwrap_or(version).replace('_', ".")
+                version.trim_prefix("1.").replace('_', ".")
             }
             Self::Postgresql if version.matches('.').count() == 1 => format!("{version}.0"),
             _ => version.to_owned(),
@@ -87,7 +87,8 @@ impl Runtime {
         let by_distro = packaged(PackageType::is_distro);
         let by_bitnami = packaged(|kind| kind == PackageType::Bitnami);
         packages.retain(|package| {
-            let runtime = Self::from_name(&package.name).filter(|_| package.kind == PackageType::Generic);
+            let runtime =
+                if package.kind == PackageType::Generic { Self::from_name(&package.name) } else { None };
             let Some(runtime) = runtime else { return true };
             let is_below = |dir: &str| package.location.starts_with(dir);
             let is_system_file =

@@ -73,7 +73,11 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
                 .or_else(|| non_empty_text(&source.target))
                 .unwrap_or(source.name),
             digest: non_empty_text(&image["manifestDigest"]),
-            distro: (!distro.id.is_empty()).then(|| release_id(&distro.id, &distro.version_id)),
+            distro: if distro.id.is_empty() {
+                None
+            } else {
+                Some(release_id(&distro.id, &distro.version_id))
+            },
             ..PackageList::default()
         },
     };

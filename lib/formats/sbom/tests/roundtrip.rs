@@ -29,7 +29,7 @@ fn deb() -> impl Strategy<Value = Package> {
 }
 
 fn package_layer(index: u32) -> PackageLayer {
-    let created_by = (index > 0).then(|| format!("RUN apt-get install \"{index}\": # all"));
+    let created_by = if index > 0 { Some(format!("RUN apt-get install \"{index}\": # all")) } else { None };
     PackageLayer { index, diff_id: format!("sha256:{index:064x}"), created_by }
 }
 
@@ -56,7 +56,7 @@ fn bom() -> impl Strategy<Value = Bom> {
             let harmless = unread.split_off(unread.len() / 2);
             let package_list = PackageList {
                 target: "app:1".into(),
-                digest: is_image.then(|| format!("sha256:{:064x}", 7)),
+                digest: if is_image { Some(format!("sha256:{:064x}", 7)) } else { None },
                 distro: Some("debian-12".into()),
                 unread,
                 harmless,

@@ -41,7 +41,8 @@ impl AvroConverter {
                 read_long(&mut header)?;
             }
             for _ in 0..count.unsigned_abs() {
-                let (key, value) = (read_bytes(&mut header)?, read_bytes(&mut header)?);
+                let key = read_bytes(&mut header)?;
+                let value = read_bytes(&mut header)?;
                 if matches!(&key[..], b"avro.schema" | b"avro.codec") {
                     metadata.insert(key, String::from_utf8_lossy(&value).into_owned());
                 }
@@ -99,7 +100,8 @@ impl AvroConverter {
             return Ok(false);
         }
         let row_count = read_long(&mut first_byte.chain(&mut *input))?;
-        (self.block, self.position) = (read_bytes(input)?, 0);
+        self.block = read_bytes(input)?;
+        self.position = 0;
         if read_array(input)? != self.sync_marker {
             return Err(damaged("a block does not end with the sync marker"));
         }
@@ -132,7 +134,8 @@ fn read_long(input: &mut impl Read) -> io::Result<i64> {
 
 fn read_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {
     let length = u64::try_from(read_long(input)?).ok().filter(|length| *length <= MAX_BLOCK_BYTES);
-    let (length, mut bytes) = (length.ok_or_else(|| damaged("a block is larger than 256 MiB"))?, Vec::new());
+    let length = length.ok_or_else(|| damaged("a block is larger than 256 MiB"))?;
+    let mut bytes = Vec::new();
     if input.take(length).read_to_end(&mut bytes)? as u64 == length {
         Ok(bytes)
     } else {

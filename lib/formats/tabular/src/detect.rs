@@ -19,8 +19,10 @@ impl Format {
     pub fn from_file_name(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_string_lossy().to_ascii_lowercase();
         let extension = name.rsplit('.').find(|extension| !matches!(*extension, "gz" | "zst" | "zstd"))?;
+        if !name.contains('.') {
+            return None;
+        }
         match extension {
-            _ if !name.contains('.') => None,
             "csv" => Some(Self::Csv),
             "tsv" | "tab" => Some(Self::Tsv),
             _ => None,
@@ -67,7 +69,8 @@ pub(crate) fn binary_format<S: Source>(input: &mut Replay<S>) -> io::Result<Opti
 
 /// Reads four bytes, or fewer if a line ends: a pipe may not deliver more for a long time.
 fn read_magic(mut input: impl Read) -> io::Result<Vec<u8>> {
-    let (mut head, mut chunk) = (Vec::new(), vec![0; CHUNK_BYTES]);
+    let mut head = Vec::new();
+    let mut chunk = vec![0; CHUNK_BYTES];
     while head.len() < 4 && !head.contains(&b'\n') {
         match input.read(&mut chunk)? {
             0 => break,
@@ -100,7 +103,9 @@ pub(crate) fn text_kind<S: Source>(
     encoding: Option<&'static Encoding>,
 ) -> io::Result<Text> {
     let mut reader = InputReader::text(input.peek()).with_encoding(encoding);
-    let (mut text, mut chunk, mut is_complete) = (Vec::new(), vec![0; CHUNK_BYTES], false);
+    let mut text = Vec::new();
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut is_complete = false;
     let mut line_count = 0;
     while text.len() < csv::SAMPLE_BYTES && !is_complete {
         if line_count >= 2 && !reader.has_buffered_data() && !reader.input().is_ready_within(SAMPLE_PAUSE) {
@@ -111,7 +116,9 @@ pub(crate) fn text_kind<S: Source>(
         text.extend_from_slice(&chunk[..length]);
         is_complete = length == 0;
         line_count += memchr::memchr_iter(b'\n', &chunk[..length]).count();
-        if let Some(json) = json_kind(&text, new_start, promised.is_some()).filter(|_| format.is_none()) {
+        if let Some(json) = json_kind(&text, new_start, promised.is_some())
+            && format.is_none()
+        {
             return Ok(json);
         }
     }
@@ -151,5 +158,5 @@ fn json_kind(text: &[u8], new_start: usize, is_named_table: bool) -> Option<Text
             memchr::memmem::find_iter(&text[new_start..], b"\n{\"").any(starts_object)
         }
     };
-    is_json.then_some(Text::Other)
+    if is_json { Some(Text::Other) } else { None }
 }

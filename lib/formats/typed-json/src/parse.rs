@@ -95,7 +95,10 @@ impl Decimal {
     pub fn parse(text: &str) -> Option<Self> {
         let literal = Literal::parse(text).filter(|literal| i16::try_from(literal.exponent).is_ok())?;
         let digits = [literal.integer, literal.fraction].concat();
-        (digits.len() <= MAX_DECIMAL_DIGITS).then(|| Self {
+        if digits.len() > MAX_DECIMAL_DIGITS {
+            return None;
+        }
+        Some(Self {
             is_negative: literal.is_negative,
             digits: digits.trim_start_matches('0').to_owned(),
             scale: literal.scale(),
@@ -109,7 +112,9 @@ impl Decimal {
             // Zero fits every scale.
         } else if scale < self.scale {
             let dropped = self.digits.split_off(self.digits.len().checked_sub(difference)?);
-            dropped.bytes().all(|digit| digit == b'0').then_some(())?;
+            if !dropped.bytes().all(|digit| digit == b'0') {
+                return None;
+            }
         } else if difference <= MAX_DECIMAL_DIGITS {
             self.digits.extend(std::iter::repeat_n('0', difference));
         } else {
@@ -157,7 +162,9 @@ pub fn time(text: &str) -> Option<i128> {
     let (sign, unsigned) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let (clock, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let mut parts = clock.splitn(3, ':').map(|part| part.parse::<u32>().ok().map(i128::from));
-    let (hours, minutes, seconds) = (parts.next()??, parts.next()??, parts.next().unwrap_or(Some(0))?);
+    let hours = parts.next()??;
+    let minutes = parts.next()??;
+    let seconds = parts.next().unwrap_or(Some(0))?;
     let nanos = ((hours * 60 + minutes) * 60 + seconds) * NANOS_PER_SECOND + fraction_nanos(fraction)?;
     (minutes < 60 && seconds < 60).then_some(sign * nanos)
 }
@@ -165,7 +172,10 @@ pub fn time(text: &str) -> Option<i128> {
 fn fraction_nanos(digits: &str) -> Option<i128> {
     let digits = digits.trim_end_matches('0');
     let is_valid = digits.len() <= 9 && digits.bytes().all(|byte| byte.is_ascii_digit());
-    is_valid.then(|| format!("{digits:0<9}").parse().ok())?
+    if !is_valid {
+        return None;
+    }
+    format!("{digits:0<9}").parse().ok()
 }
 
 /// Parses Base64.
@@ -177,7 +187,7 @@ pub fn bytes(text: &str) -> Option<Vec<u8>> {
 pub fn uuid(text: &str) -> Option<[u8; 16]> {
     let has_groups = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
     let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(text.replace('-', "").as_bytes()).ok()?;
-    bytes.try_into().ok().filter(|_| has_groups)
+    if has_groups { bytes.try_into().ok() } else { None }
 }
 
 /// Parses an interval as [`crate::write::interval`] writes it.

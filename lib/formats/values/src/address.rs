@@ -64,7 +64,10 @@ fn split(text: &str) -> Option<(&str, Option<u16>)> {
     } else {
         let (host, rest) = text.split_at(text.find(':').unwrap_or(text.len()));
         let is_delimiter = |c: char| c.is_whitespace() || c.is_control() || "/\\?#@[]".contains(c);
-        (!host.is_empty() && !host.contains(is_delimiter)).then_some((host, rest))?
+        if host.is_empty() || host.contains(is_delimiter) {
+            return None;
+        }
+        (host, rest)
     };
     if rest.is_empty() {
         return Some((host, None));

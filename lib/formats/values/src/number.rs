@@ -66,7 +66,8 @@ impl Decimal {
     pub fn parse(text: &str) -> Option<Self> {
         let literal = Literal::parse(text).filter(|literal| !literal.has_bare_point)?;
         let powers = literal.significant_powers();
-        let (integer_digits, scale) = (powers.as_ref().map_or(0, |powers| powers.end), literal.scale());
+        let integer_digits = powers.as_ref().map_or(0, |powers| powers.end);
+        let scale = literal.scale();
         if literal.integer.len().max(literal.fraction.len()) > usize::from(MAX_DIGITS)
             || literal.exponent.abs().max(integer_digits).max(scale) > i64::from(MAX_DIGITS)
         {
@@ -94,7 +95,10 @@ impl Decimal {
     #[must_use]
     pub fn with_scale(&self, digits: usize) -> Option<Self> {
         let fraction = self.significant_fraction();
-        (fraction.len() <= digits).then(|| Self { fraction: format!("{fraction:0<digits$}"), ..self.clone() })
+        if fraction.len() > digits {
+            return None;
+        }
+        Some(Self { fraction: format!("{fraction:0<digits$}"), ..self.clone() })
     }
 
     /// Formats the number without trailing fractional zeros.

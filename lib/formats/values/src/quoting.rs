@@ -22,8 +22,10 @@ const MAX_LINE_WIDTH: usize = 110;
 pub fn python_literal(value: &Value, indent: usize) -> String {
     let single_line = single_line_literal(value);
     let is_scalar = |value: &Value| !value.is_array() && !value.is_object();
+    if indent + single_line.len() <= MAX_LINE_WIDTH {
+        return single_line;
+    }
     let (open, close, items): (_, _, Vec<String>) = match value {
-        _ if indent + single_line.len() <= MAX_LINE_WIDTH => return single_line,
         Value::Array(items) if items.iter().all(is_scalar) => return single_line,
         Value::Array(items) => {
             ('[', ']', items.iter().map(|item| python_literal(item, indent + 4)).collect())

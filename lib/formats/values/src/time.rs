@@ -117,21 +117,27 @@ fn parse_millis_suffix(text: [u8; 8]) -> Option<i64> {
     let digit = |index: u32| (lanes >> (8 * index) & 0xff).cast_signed();
     let seconds = digit(1) * 10 + digit(2);
     let has_wrong_separator = lanes & 0xff00_0000_ff00_00ff != 0;
-    (!has_non_digit && !has_wrong_separator && seconds < 60)
-        .then(|| seconds * 1000 + digit(4) * 100 + digit(5) * 10 + digit(6))
+    if has_non_digit || has_wrong_separator || seconds >= 60 {
+        return None;
+    }
+    Some(seconds * 1000 + digit(4) * 100 + digit(5) * 10 + digit(6))
 }
 
 /// Parses a `YYYY-MM-DDTHH:MM` prefix to minutes since the Unix epoch.
 fn parse_minute_prefix(text: &[u8; 16]) -> Option<i64> {
     let two_digits = |i: usize| {
-        let (tens, ones) = (text[i].wrapping_sub(b'0'), text[i + 1].wrapping_sub(b'0'));
-        (tens < 10 && ones < 10).then(|| i64::from(tens) * 10 + i64::from(ones))
+        let tens = text[i].wrapping_sub(b'0');
+        let ones = text[i + 1].wrapping_sub(b'0');
+        if tens < 10 && ones < 10 { Some(i64::from(tens) * 10 + i64::from(ones)) } else { None }
     };
     if text[4] != b'-' || text[7] != b'-' || text[13] != b':' || !matches!(text[10], b'T' | b't' | b' ') {
         return None;
     }
-    let (year, month, day) = (two_digits(0)? * 100 + two_digits(2)?, two_digits(5)?, two_digits(8)?);
-    let (hour, minute) = (two_digits(11)?, two_digits(14)?);
+    let year = two_digits(0)? * 100 + two_digits(2)?;
+    let month = two_digits(5)?;
+    let day = two_digits(8)?;
+    let hour = two_digits(11)?;
+    let minute = two_digits(14)?;
     if hour > 23 || minute > 59 || day < 1 || day > days_in_month(year, month)? {
         return None;
     }
@@ -141,24 +147,28 @@ fn parse_minute_prefix(text: &[u8; 16]) -> Option<i64> {
 /// Parses fractional-second digits to microseconds, and returns the remaining input.
 #[inline]
 fn parse_fraction(text: &[u8]) -> Option<(i64, &[u8])> {
-    let (mut micros, mut unit, mut digits) = (0, 100_000, 0);
+    let mut micros = 0;
+    let mut unit = 100_000;
+    let mut digits = 0;
     while let Some(digit) = text.get(digits).map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10) {
         micros += i64::from(digit) * unit;
         unit /= 10;
         digits += 1;
     }
-    (digits > 0).then(|| (micros, &text[digits..]))
+    if digits > 0 { Some((micros, &text[digits..])) } else { None }
 }
 
 /// Parses a date such as `2026-01-31` to days since the Unix epoch.
 pub fn parse_days(text: &str) -> Option<i32> {
     let bytes: &[u8; 10] = text.as_bytes().try_into().ok()?;
     let number = |digits: &[u8]| {
-        digits
-            .iter()
-            .try_fold(0, |value, digit| digit.is_ascii_digit().then(|| value * 10 + i64::from(digit - b'0')))
+        digits.iter().try_fold(0, |value, digit| {
+            if digit.is_ascii_digit() { Some(value * 10 + i64::from(digit - b'0')) } else { None }
+        })
     };
-    let (year, month, day) = (number(&bytes[..4])?, number(&bytes[5..7])?, number(&bytes[8..])?);
+    let year = number(&bytes[..4])?;
+    let month = number(&bytes[5..7])?;
+    let day = number(&bytes[8..])?;
     let is_valid = bytes[4] == b'-' && bytes[7] == b'-' && day >= 1 && day <= days_in_month(year, month)?;
     is_valid.then(|| days_from_civil(year, month, day)).and_then(|days| i32::try_from(days).ok())
 }
@@ -180,7 +190,10 @@ pub fn parse_micros_of_any_year(text: &str) -> Option<i128> {
 
 /// Parses a date of any year to days since the Unix epoch; see [`parse_micros_of_any_year`].
 pub fn parse_days_of_any_year(text: &str) -> Option<i32> {
-    let micros = parse_micros_of_any_year(text).filter(|_| !text.contains(':'))?;
+    if text.contains(':') {
+        return None;
+    }
+    let micros = parse_micros_of_any_year(text)?;
     i32::try_from(micros / i128::from(MICROS_PER_DAY)).ok()
 }
 
@@ -207,19 +220,27 @@ fn parse_explicit_offset(zone: &[u8]) -> Option<i64> {
         _ => return None,
     };
     let two_digits = |[tens, ones]: [&u8; 2]| {
-        (tens.is_ascii_digit() && ones.is_ascii_digit())
-            .then(|| i64::from(tens - b'0') * 10 + i64::from(ones - b'0'))
+        if tens.is_ascii_digit() && ones.is_ascii_digit() {
+            Some(i64::from(tens - b'0') * 10 + i64::from(ones - b'0'))
+        } else {
+            None
+        }
     };
-    let (hours, minutes) = (two_digits(hours)?, two_digits(minutes)?);
+    let hours = two_digits(hours)?;
+    let minutes = two_digits(minutes)?;
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
 }
 
 /// Appends a timestamp to `out` as RFC 3339 in UTC, with zero, three or six fractional digits as needed.
 pub fn write_rfc3339(time_us: i64, out: &mut String) {
-    let (days, micros_of_day) = (time_us.div_euclid(MICROS_PER_DAY), time_us.rem_euclid(MICROS_PER_DAY));
+    let days = time_us.div_euclid(MICROS_PER_DAY);
+    let micros_of_day = time_us.rem_euclid(MICROS_PER_DAY);
     let (year, month, day) = civil_from_days(days);
-    let (seconds, micros) = (micros_of_day / 1_000_000, micros_of_day % 1_000_000);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let seconds = micros_of_day / 1_000_000;
+    let micros = micros_of_day % 1_000_000;
+    let hour = seconds / 3600;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     let width = if year < 0 { 5 } else { 4 };
     let _ = write!(out, "{year:0width$}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     let _ = match micros {
@@ -269,11 +290,13 @@ pub fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
 /// Low-Level Date Algorithms".
 pub fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+    let era = days.div_euclid(146_097);
+    let day = days.rem_euclid(146_097);
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
     let day = day - (365 * year + year / 4 - year / 100);
     let month = (5 * day + 2) / 153;
-    let (day, month) = (day - (153 * month + 2) / 5 + 1, if month < 10 { month + 3 } else { month - 9 });
+    let day = day - (153 * month + 2) / 5 + 1;
+    let month = if month < 10 { month + 3 } else { month - 9 };
     (era * 400 + year + i64::from(month < 3), month, day)
 }
 

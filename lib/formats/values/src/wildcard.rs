@@ -43,7 +43,8 @@ impl Syntax {
         let mut last_star = None;
         loop {
             if let Some(rest) = pattern.strip_prefix('*') {
-                (pattern, last_star) = (rest, Some((rest, text.chars())));
+                pattern = rest;
+                last_star = Some((rest, text.chars()));
                 continue;
             }
             let mut chars = text.chars();
@@ -64,7 +65,7 @@ impl Syntax {
         let mut chars = pattern.chars();
         let is_match = match (chars.next()?, self) {
             ('[', Self::Glob) => match match_class(chars.as_str(), c) {
-                Some((is_match, rest)) => return is_match.then_some(rest),
+                Some((is_match, rest)) => return if is_match { Some(rest) } else { None },
                 None => c == '[',
             },
             ('?', Self::Glob | Self::NoClasses) => true,
@@ -72,7 +73,7 @@ impl Syntax {
             (expected, Self::Iam { ignores_case: true }) => expected.eq_ignore_ascii_case(&c),
             (expected, _) => expected == c,
         };
-        is_match.then_some(chars.as_str())
+        if is_match { Some(chars.as_str()) } else { None }
     }
 }
 
@@ -82,7 +83,8 @@ fn match_class(pattern: &str, c: char) -> Option<(bool, &str)> {
     let members = negated.unwrap_or(pattern);
     // A `]` in the first place is a member.
     let (end, _) = members.match_indices(']').find(|(index, _)| *index > 0)?;
-    let (mut chars, mut is_member) = (members[..end].chars(), false);
+    let mut chars = members[..end].chars();
+    let mut is_member = false;
     while let Some(first) = chars.next() {
         let is_range = chars.as_str().len() > 1 && chars.as_str().starts_with('-');
         let last = if is_range { chars.nth(1)? } else { first };

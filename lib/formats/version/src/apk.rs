@@ -98,12 +98,12 @@ fn next_token<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)
         '~' if in_suffixes => {
             let (commit, remaining_text) =
                 split_while(remaining_text, |c| matches!(c, '0'..='9' | 'a'..='f'));
-            (!commit.is_empty()).then_some((Token::Commit(commit), remaining_text))
+            if commit.is_empty() { None } else { Some((Token::Commit(commit), remaining_text)) }
         }
         '-' if !matches!(last, Token::Revision(_)) => {
             let (digits, remaining_text) = digits(remaining_text.strip_prefix('r')?);
             let is_number = !digits.is_empty() || remaining_text.is_empty();
-            is_number.then(|| (Token::Revision(Number::new(digits)), remaining_text))
+            if is_number { Some((Token::Revision(Number::new(digits)), remaining_text)) } else { None }
         }
         _ => None,
     }

@@ -22,7 +22,8 @@ pub(crate) const NORMALIZED_NUMBERS: usize = 4;
 
 /// Compares two versions after padding each to at least `min_numbers` numeric components.
 pub(crate) fn compare(a: &str, b: &str, min_numbers: usize) -> Ordering {
-    let (mut a, mut b) = (pad_numbers(parts(a), min_numbers), pad_numbers(parts(b), min_numbers));
+    let mut a = pad_numbers(parts(a), min_numbers);
+    let mut b = pad_numbers(parts(b), min_numbers);
     loop {
         let pair = (a.next().unwrap_or(Part::End), b.next().unwrap_or(Part::End));
         let order = match pair {

@@ -71,7 +71,8 @@ impl Constraint {
 
 impl Comparator {
     fn matches(&self, version: &SemanticVersion) -> bool {
-        let (bound, precision) = (&self.version, self.version.precision);
+        let bound = &self.version;
+        let precision = self.version.precision;
         let shares_prefix = |count: usize| version.numbers[..count] == bound.numbers[..count];
         // In `<=1.1` and `>1.1`, the bound covers all of 1.1.x.
         let prefix_order = version.numbers[..precision].cmp(&bound.numbers[..precision]);
@@ -122,14 +123,17 @@ impl FromStr for Constraint {
 
 /// Parses comparators separated by whitespace or commas.
 fn parse_conjunction(text: &str) -> Result<Conjunction, ParseError> {
-    let (mut terms, mut remaining_text) = (Vec::new(), text.trim());
+    let mut terms = Vec::new();
+    let mut remaining_text = text.trim();
     loop {
         let operator_match = CONSTRAINT_OPERATORS
             .iter()
             .find_map(|(text, operator)| Some((*operator, remaining_text.strip_prefix(text)?)));
         let (operator, operand) = operator_match.unwrap_or((Operator::Equal, remaining_text));
         let (version, mut tail) = parse_version(operand)?;
-        if let Some(upper) = range_upper_bound(tail).filter(|_| operator_match.is_none()) {
+        if let Some(upper) = range_upper_bound(tail)
+            && operator_match.is_none()
+        {
             terms.push(Comparator { operator: Operator::GreaterOrEqual, version });
             let (version, after_upper_bound) = self::parse_version(upper)?;
             terms.push(Comparator { operator: Operator::LessOrEqual, version });
@@ -157,7 +161,10 @@ fn parse_version(text: &str) -> Result<(SemanticVersion, &str), ParseError> {
 /// a prerelease instead.
 fn range_upper_bound(text: &str) -> Option<&str> {
     let upper = text.trim_start().strip_prefix('-')?;
-    (text.starts_with(char::is_whitespace) && upper.starts_with(char::is_whitespace)).then_some(upper)
+    if !text.starts_with(char::is_whitespace) || !upper.starts_with(char::is_whitespace) {
+        return None;
+    }
+    Some(upper)
 }
 
 #[cfg(test)]

@@ -35,7 +35,8 @@ struct Part<'a>(&'a str);
 
 impl Ord for Part<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
-        let (mut a, mut b) = (self.0, other.0);
+        let mut a = self.0;
+        let mut b = other.0;
         while !a.is_empty() || !b.is_empty() {
             let (a_text, a_rest) = split_while(a, |c| !c.is_ascii_digit());
             let (b_text, b_rest) = split_while(b, |c| !c.is_ascii_digit());

@@ -155,7 +155,7 @@ impl Scheme {
         }
         let parsed_version = match self {
             Self::Apk => ParsedVersion::Apk(text),
-            Self::Composer => ParsedVersion::Composer(text.strip_prefix(['v', 'V']).unwrap_or(text), 0),
+            Self::Composer => ParsedVersion::Composer(text.trim_prefix(['v', 'V']), 0),
             Self::Cran | Self::Hackage => ParsedVersion::Numbers(number::validate_numeric(text)?),
             Self::Deb => ParsedVersion::Deb(deb::parse(text)?),
             Self::Gem => ParsedVersion::Gem(gem::parse(text)?),
@@ -210,8 +210,10 @@ impl Version<'_> {
     /// Compares two versions of the same scheme. Returns `Less` if `self` is older. Versions of different
     /// schemes are ordered by scheme.
     pub fn compare(&self, other: &Version<'_>) -> Ordering {
+        if self.scheme != other.scheme {
+            return self.scheme.cmp(&other.scheme);
+        }
         match (&self.parsed_version, &other.parsed_version) {
-            _ if self.scheme != other.scheme => self.scheme.cmp(&other.scheme),
             (ParsedVersion::Apk(a), ParsedVersion::Apk(b)) => apk::compare(a, b),
             (ParsedVersion::Composer(a, min_left), ParsedVersion::Composer(b, min_right)) => {
                 composer::compare(a, b, *min_left.max(min_right))

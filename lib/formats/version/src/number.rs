@@ -18,7 +18,7 @@ impl<'a> Number<'a> {
 
     /// Parses a number. Returns `None` unless `text` consists of one or more digits.
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
-        is_number(text).then(|| Self::new(text))
+        if is_number(text) { Some(Self::new(text)) } else { None }
     }
 }
 

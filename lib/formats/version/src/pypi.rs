@@ -52,7 +52,7 @@ pub(crate) fn parse(text: &str) -> PypiVersion<'_> {
 
 /// Parses the syntax of PEP 440, appendix B.
 pub(crate) fn parse_pep440(text: &str) -> Option<Pep440<'_>> {
-    let bare_version = text.strip_prefix(['v', 'V']).unwrap_or(text);
+    let bare_version = text.trim_prefix(['v', 'V']);
     let (epoch, bare_version) = match bare_version.split_once('!') {
         Some((epoch, rest)) => (Number::parse(epoch)?, rest),
         None => (Number::ZERO, bare_version),
@@ -94,7 +94,7 @@ fn release_length(text: &str) -> Option<usize> {
     {
         end += 1 + digits(after);
     }
-    (digits(text) > 0).then_some(end)
+    if digits(text) > 0 { Some(end) } else { None }
 }
 
 fn is_separator(c: char) -> bool {
@@ -104,12 +104,12 @@ fn is_separator(c: char) -> bool {
 /// Consumes one of `labels`, with optional separators around it and an optional number after it. Returns the
 /// label's index and the number.
 fn take_labeled_number<'a>(text: &mut &'a str, labels: &[&str]) -> Option<(usize, Number<'a>)> {
-    let label_text = text.strip_prefix(is_separator).unwrap_or(text);
+    let label_text = text.trim_prefix(is_separator);
     let has_prefix =
         |label: &str| label_text.get(..label.len()).is_some_and(|start| start.eq_ignore_ascii_case(label));
     let index = labels.iter().position(|label| has_prefix(label))?;
     let rest = &label_text[labels[index].len()..];
-    let (digits, rest) = split_while(rest.strip_prefix(is_separator).unwrap_or(rest), |c| c.is_ascii_digit());
+    let (digits, rest) = split_while(rest.trim_prefix(is_separator), |c| c.is_ascii_digit());
     *text = rest;
     Some((index, Number::new(digits)))
 }

@@ -35,13 +35,15 @@ impl SemanticVersion {
 
     fn parse_with(text: &str, is_wildcard: impl Fn(&str) -> bool) -> Result<Self, ParseError> {
         let parse_error = |reason| ParseError::new(text, reason);
-        let bare_version = text.strip_prefix(['v', 'V']).unwrap_or(text);
+        let bare_version = text.trim_prefix(['v', 'V']);
         let (bare_version, build) = split_first(bare_version, b'+');
         let (parts, prerelease) = split_first(bare_version, b'-');
         if !prerelease.into_iter().chain(build).all(is_identifier_list) {
             return Err(parse_error("only letters, digits, dashes and dots may follow the numbers"));
         }
-        let (mut numbers, mut precision, mut has_wildcard) = ([0; 3], 0, false);
+        let mut numbers = [0; 3];
+        let mut precision = 0;
+        let mut has_wildcard = false;
         let parts =
             successors(Some(split_first(parts, b'.')), |(_, rest)| rest.map(|rest| split_first(rest, b'.')));
         for (i, (part, _)) in parts.enumerate() {

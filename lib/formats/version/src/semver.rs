@@ -28,14 +28,14 @@ enum Identifier<'a, Text> {
 
 impl<'a> Semver<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<Self, ParseError> {
-        let bare_version = text.strip_prefix('=').unwrap_or(text).trim_start();
-        let bare_version = bare_version.strip_prefix(['v', 'V']).unwrap_or(bare_version);
+        let bare_version = text.trim_prefix('=').trim_start();
+        let bare_version = bare_version.trim_prefix(['v', 'V']);
         let (numbers, suffix) = split_while(bare_version, |c| c.is_ascii_digit() || c == '.');
         if !numbers.starts_with(|c: char| c.is_ascii_digit()) {
             return Err(ParseError::new(text, "it does not begin with a number"));
         }
         let (prerelease, build) = suffix.split_once('+').unwrap_or((suffix, ""));
-        let prerelease = prerelease.strip_prefix('-').unwrap_or(prerelease);
+        let prerelease = prerelease.trim_prefix('-');
         Ok(Self { numbers, prerelease, build, split_digits: false })
     }
 
@@ -89,7 +89,7 @@ pub(crate) fn compare_prereleases(a: &str, b: &str) -> Ordering {
 }
 
 fn identifiers(text: &str, split_digits: bool) -> impl Iterator<Item = Identifier<'_, &str>> {
-    let mut remaining_text = (!text.is_empty()).then_some(text);
+    let mut remaining_text = if text.is_empty() { None } else { Some(text) };
     std::iter::from_fn(move || {
         let text = remaining_text?;
         let (word, after) = split_while(text, |c| c != '.' && !(split_digits && c.is_ascii_digit()));

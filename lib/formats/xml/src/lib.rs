@@ -63,10 +63,12 @@ pub fn parse_any_depth(text: &str) -> Result<Document<'_>, Error> {
 }
 
 fn exceeds_max_depth(document: &Document) -> bool {
-    let (mut node, mut depth) = (document.root(), 0);
+    let mut node = document.root();
+    let mut depth = 0;
     loop {
         if let Some(child) = node.first_child() {
-            (node, depth) = (child, depth + 1);
+            node = child;
+            depth += 1;
             if depth > MAX_DEPTH {
                 return true;
             }
@@ -74,7 +76,8 @@ fn exceeds_max_depth(document: &Document) -> bool {
         }
         while node.next_sibling().is_none() {
             let Some(parent) = node.parent() else { return false };
-            (node, depth) = (parent, depth - 1);
+            node = parent;
+            depth -= 1;
         }
         node = node.next_sibling().unwrap_or(node);
     }
@@ -106,7 +109,7 @@ pub fn replace_invalid_chars(text: &str) -> Option<String> {
         };
         sanitized_text.push_str(&following_text.replace(is_forbidden, REPLACEMENT));
     }
-    (sanitized_text != text).then_some(sanitized_text)
+    if sanitized_text == text { None } else { Some(sanitized_text) }
 }
 
 /// Parses the number of a character reference: decimal (`65`) or hexadecimal (`x41`).

@@ -47,7 +47,9 @@ impl DocumentKind {
         let top = tree.value.to_json();
         let found = KINDS.iter().find(|(_, keys)| keys.iter().all(|key| top.get(key).is_some()));
         let own = KINDS.iter().find(|(_, keys)| keys.contains(&self.key));
-        if let Some(((found, _), (own, _))) = found.zip(own).filter(|_| top.get(self.key).is_none()) {
+        if top.get(self.key).is_none()
+            && let Some(((found, _), (own, _))) = found.zip(own)
+        {
             let hint = Some(format!("give the command its own document, usually {}", self.file_name));
             return vec![Problem {
                 line: 1,

@@ -225,7 +225,8 @@ impl<'a> Field<'a> {
     }
 
     fn problem(&self, message: String, hint: Option<String>) -> Problem {
-        let (line, column) = (self.node.line, self.node.column);
+        let line = self.node.line;
+        let column = self.node.column;
         let typography_hint = || match &self.node.value {
             Value::Text(text) => values::typography::hint(text).map(str::to_owned),
             _ => None,
@@ -248,7 +249,10 @@ impl<'a> MappingReader<'a> {
     pub fn get(&mut self, key: &'static str) -> Option<Field<'a>> {
         self.known_keys.push(key);
         let entry = self.entries.iter().find(|entry| entry.key == key)?;
-        (entry.node.value != Value::Null).then(|| self.field.child(&entry.node, key))
+        if entry.node.value == Value::Null {
+            return None;
+        }
+        Some(self.field.child(&entry.node, key))
     }
 
     /// Reads an optional key with `read`.

@@ -36,18 +36,17 @@ pub struct Document {
 /// Returns all problems found. A syntax error or an exceeded limit stops parsing, so it is the last one.
 pub fn parse_all(text: &str) -> Result<Vec<Document>, Vec<Problem>> {
     let tree = Tree::parse(text);
-    let (mut documents, problems) = (Vec::new(), Problems::default());
+    let mut documents = Vec::new();
+    let problems = Problems::default();
     for document in &tree.documents {
         let root = match expand_aliases(&document.root) {
             Ok(root) => root,
             Err(error) => return finish(documents, problems, Some(error.into())),
         };
         let value = convert(&root, &problems);
-        documents.extend((!value.is_null()).then_some(Document {
-            line: root.line,
-            column: root.column,
-            value,
-        }));
+        if !value.is_null() {
+            documents.push(Document { line: root.line, column: root.column, value });
+        }
     }
     finish(documents, problems, syntax_problem(&tree))
 }
@@ -60,9 +59,11 @@ fn convert(node: &Node, problems: &Problems) -> Value {
     if let Some(text) = node.text() {
         return resolve_scalar(node, text).map_err(|message| report(node, message)).unwrap_or_default();
     }
-    let (mut fields, mut own_keys) = (Map::new(), HashSet::new());
+    let mut fields = Map::new();
+    let mut own_keys = HashSet::new();
     for (key, value) in node.entries() {
-        let name = (key.plain_text() != Some("<<")).then(|| scalar::to_key(convert(key, problems)));
+        let name =
+            if key.plain_text() == Some("<<") { None } else { Some(scalar::to_key(convert(key, problems))) };
         let value = convert(value, problems);
         match name {
             None => merge(&mut fields, value).unwrap_or_else(|message| report(key, message)),

@@ -88,7 +88,8 @@ fn convert(node: &crate::syntax::Node, path: &str, problems: &Problems) -> Node 
             Value::List(items.map(|(n, item)| convert(item, &format!("{path}[{n}]"), problems)).collect())
         }
         crate::syntax::Value::Map(pairs) => {
-            let (mut entries, mut seen_keys) = (Vec::new(), HashSet::new());
+            let mut entries = Vec::new();
+            let mut seen_keys = HashSet::new();
             for (key, value) in pairs {
                 let Some(name) = key.text().filter(|_| !key.has_anchor_or_tag()) else {
                     report(key, path, "a key must be text without anchor or tag", None);
@@ -132,12 +133,15 @@ fn explained_syntax_problem(tree: &Tree, text: &str) -> Option<Problem> {
 /// Returns the error of a tree, with the path of the value that was being read.
 pub(crate) fn syntax_problem(tree: &Tree) -> Option<Problem> {
     let error = tree.error.clone()?;
-    let (mut node, mut path) = (tree.documents.last().map(|document| &document.root), String::new());
+    let mut node = tree.documents.last().map(|document| &document.root);
+    let mut path = String::new();
     for _ in 0..error.depth {
         if let Some((key, value)) = node.and_then(|node| node.entries().last()) {
-            (node, path) = (Some(value), join_path(&path, key.text().unwrap_or("?")));
+            node = Some(value);
+            path = join_path(&path, key.text().unwrap_or("?"));
         } else if let Some([earlier @ .., last]) = node.map(crate::syntax::Node::items) {
-            (node, path) = (Some(last), format!("{path}[{}]", earlier.len()));
+            node = Some(last);
+            path = format!("{path}[{}]", earlier.len());
         }
     }
     Some(Problem { path, ..error.into() })
@@ -151,7 +155,7 @@ impl From<crate::syntax::Error> for Problem {
             ErrorKind::TooDeep => format!("nested deeper than {MAX_DEPTH} levels"),
             ErrorKind::Alias(reason) => reason.to_owned(),
         };
-        let hint = is_about_anchor.then_some("quote the text if it begins with `*` or `&`");
+        let hint = if is_about_anchor { Some("quote the text if it begins with `*` or `&`") } else { None };
         problem((error.line, error.column), "", message, hint)
     }
 }

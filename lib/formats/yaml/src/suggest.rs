@@ -10,7 +10,7 @@ pub fn closest<'a>(unknown: &str, candidates: impl IntoIterator<Item = &'a str>)
     }
     let distance_if_close = |word: &&str| {
         let distance = strsim::osa_distance(&normalized_word, &normalize(word));
-        (distance <= 1 + word.len() / 4).then_some(distance)
+        if distance <= 1 + word.len() / 4 { Some(distance) } else { None }
     };
     candidates
         .into_iter()

@@ -102,7 +102,8 @@ impl Node {
                 _ => None,
             };
             let Some((next_node, next_position)) = child else { break };
-            (node, position) = (next_node, next_position);
+            node = next_node;
+            position = next_position;
         }
         position
     }

@@ -49,7 +49,9 @@ fn read_recursively(field: &Field) {
             });
         }
         Value::Map(_) => {
-            field.entries().into_iter().flatten().for_each(|(_, child)| read_recursively(&child));
+            for (_, child) in field.entries().into_iter().flatten() {
+                read_recursively(&child);
+            }
             if let Some(mut keys) = field.mapping() {
                 keys.required("name", Field::text);
                 keys.finish();

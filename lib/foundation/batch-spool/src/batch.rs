@@ -107,7 +107,9 @@ impl Batch {
 }
 
 fn size_and_checksum(mut rows: impl Read) -> io::Result<(u64, u32)> {
-    let (mut crc, mut bytes, mut buffer) = (crc32fast::Hasher::new(), 0, vec![0; 256 << 10]);
+    let mut crc = crc32fast::Hasher::new();
+    let mut bytes = 0;
+    let mut buffer = vec![0; 256 << 10];
     loop {
         match rows.read(&mut buffer)? {
             0 => return Ok((bytes, crc.finalize())),
@@ -124,7 +126,7 @@ pub(crate) fn find_orphans(state_path: &Path, listed_batches: &[Batch]) -> io::R
     let directory =
         state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let prefix = format!("{}.", state_path.file_name().unwrap_or_default().to_string_lossy());
-    let number_of = |name: &str| name.strip_prefix(&prefix)?.strip_suffix(".batch")?.parse::<u64>().ok();
+    let number_of = |name: &str| name.strip_circumfix(&prefix, ".batch")?.parse::<u64>().ok();
     let mut orphans = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;

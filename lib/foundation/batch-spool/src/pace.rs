@@ -24,7 +24,8 @@ impl Pace {
     pub(crate) fn succeed(&mut self, bytes: u64) {
         let elapsed_ms = self.started_at.take().map_or(0, |started_at| started_at.elapsed().as_millis());
         let window_bytes = u128::from(bytes) * TARGET_DELAY_MS / elapsed_ms.max(1);
-        (self.window_bytes, self.failure_count) = (window_bytes.try_into().unwrap_or(u64::MAX), 0);
+        self.window_bytes = window_bytes.try_into().unwrap_or(u64::MAX);
+        self.failure_count = 0;
     }
 
     /// Returns how many bytes should be queued at most. In an outage there is no limit, since no row is delivered.

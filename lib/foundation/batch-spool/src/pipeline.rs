@@ -74,7 +74,8 @@ fn find_last_pipe(text: &str) -> Result<Option<usize>, String> {
     let mut pipe_index = None;
     // The closing characters of the open quotes and brackets, innermost last.
     let mut closers: Vec<char> = Vec::new();
-    let (mut previous_char, mut chars) = (' ', text.char_indices().peekable());
+    let mut previous_char = ' ';
+    let mut chars = text.char_indices().peekable();
     while let Some((index, c)) = chars.next() {
         let next_char = chars.peek().map_or(' ', |(_, next_char)| *next_char);
         match (closers.last(), c) {
@@ -203,7 +204,8 @@ mod tests {
         let bash_accepts = |text: &str| {
             Command::new("bash").args(["-n", "-c", text]).output().is_ok_and(|output| output.status.success())
         };
-        let (mut seed, mut split_count) = (7_u64, 0);
+        let mut seed = 7_u64;
+        let mut split_count = 0;
         while split_count < 200 {
             let mut pipeline_text = String::from("a ");
             for _ in 0..8 {

@@ -109,7 +109,8 @@ impl SharedState {
             ledger.open_batch = None;
         }
         ledger.write(&self.state_path, &source_state)?;
-        (queue.source_state, queue.ledger) = (source_state, ledger);
+        queue.source_state = source_state;
+        queue.ledger = ledger;
         self.queue_changed.notify_all();
         while self.buffering.is_none()
             && queue.ledger.batches.len() >= MAX_PENDING_BATCHES
@@ -167,7 +168,10 @@ impl SharedState {
         let is_transient = failure.error.kind() == FaultKind::Unavailable
             && !matches!(failure.error, Error::Status { status: 1, .. } | Error::Unread { .. });
         let report = self.buffering.and_then(|buffering| buffering.report_retry);
-        let Some(report) = report.filter(|_| is_transient) else {
+        if !is_transient {
+            return false;
+        }
+        let Some(report) = report else {
             return false;
         };
         report(failure);

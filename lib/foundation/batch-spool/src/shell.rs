@@ -94,7 +94,8 @@ impl Shell {
         let status = self.wait(&mut child)?;
         check_exit(status, &rows, "it")?;
         // After other commands, a background process may still be reading the file.
-        scratch.spare_file = (pipeline.can_write_to_file() && pipeline.ends_with_shipper()).then_some(rows);
+        scratch.spare_file =
+            if pipeline.can_write_to_file() && pipeline.ends_with_shipper() { Some(rows) } else { None };
         Ok(true)
     }
 
@@ -189,7 +190,8 @@ fn check_exit(status: ExitStatus, mut rows: &File, command: &'static str) -> Res
     }
     // The command shares this file offset, unless it reopened /dev/stdin: then the offset stays at 0.
     let context = "looking how far a batch was read";
-    let (offset, bytes) = (rows.stream_position().context(context)?, rows.metadata().context(context)?.len());
+    let offset = rows.stream_position().context(context)?;
+    let bytes = rows.metadata().context(context)?.len();
     if offset > 0 && offset < bytes {
         return Err(Error::Unread { command, unread_bytes: bytes - offset, bytes });
     }

@@ -104,7 +104,7 @@ impl Spool {
             shell: Shell::find(directory.to_owned(), stop)?,
             batch_id_variable: settings.batch_id_variable,
             buffering: settings.buffering,
-            disk: is_unattended.then(|| Disk::new(directory, state_path)),
+            disk: if is_unattended { Some(Disk::new(directory, state_path)) } else { None },
             first_batch_number: ledger.next_number,
             queue: Mutex::new(BatchQueue {
                 source_state: SourceState::new(&source_state)?,
@@ -120,7 +120,8 @@ impl Spool {
             thread::spawn(move || shared.run_worker(command_index, &command))
         };
         let workers = settings.commands.into_iter().enumerate().map(spawn_worker).collect();
-        let (max_batch_bytes, max_batch_age) = (settings.max_batch_bytes, settings.max_batch_age);
+        let max_batch_bytes = settings.max_batch_bytes;
+        let max_batch_age = settings.max_batch_age;
         Ok(Self {
             shared,
             workers,
@@ -204,9 +205,11 @@ impl Spool {
 
     /// Returns how many more bytes an unattended spool can queue without delaying later rows by more than seconds.
     pub fn window(&self) -> u64 {
-        let (pending_bytes, queue) = (self.pending_bytes(), self.shared.lock_queue());
+        let pending_bytes = self.pending_bytes();
+        let queue = self.shared.lock_queue();
         let in_delivery = queue.ledger.batches.first().map_or(0, |batch| batch.bytes);
-        let window = queue.paces.iter().map(Pace::window).max().filter(|_| self.shared.disk.is_some());
+        let window =
+            if self.shared.disk.is_some() { queue.paces.iter().map(Pace::window).max() } else { None };
         window.unwrap_or(u64::MAX).saturating_sub(pending_bytes.saturating_sub(in_delivery))
     }
 
@@ -250,7 +253,8 @@ impl Spool {
         let mut queue = self.shared.lock_queue();
         let ledger = Ledger { open_batch, ..queue.ledger.clone() };
         ledger.write(&self.shared.state_path, &source_state)?;
-        (queue.source_state, queue.ledger) = (source_state, ledger);
+        queue.source_state = source_state;
+        queue.ledger = ledger;
         Ok(())
     }
 
@@ -296,7 +300,8 @@ impl Spool {
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn seal(&mut self, state: &impl Serialize) -> Result<()> {
-        (self.first_mark_at, self.is_overdue) = (None, false);
+        self.first_mark_at = None;
+        self.is_overdue = false;
         let batch = self.open_batch.take().map(|mut open_batch| open_batch.sync()).transpose()?;
         self.shared.enqueue(SourceState::new(state)?, batch)
     }
@@ -339,7 +344,9 @@ impl Spool {
         seal_result?;
         let mut queue = self.shared.lock_queue();
         let (pending_batches, pending_rows) = queue.ledger.pending_counts();
-        if let Some(disk) = self.shared.disk.as_ref().filter(|_| pending_batches == 0) {
+        if pending_batches == 0
+            && let Some(disk) = &self.shared.disk
+        {
             disk.release_reserve();
         }
         let failures = std::mem::take(&mut queue.failures).into_iter().map(|(_, failure)| failure).collect();
@@ -562,7 +569,8 @@ mod tests {
         let buffering = Buffering { max_bytes: 400, report_retry: Some(|_| ()) };
         let mut spool =
             fixture.open_with(&["( test -e @/up || exit 3; cat >>@/out )"], Some(buffering)).unwrap();
-        (spool.max_batch_bytes, spool.max_batch_age) = (1000, Duration::ZERO);
+        spool.max_batch_bytes = 1000;
+        spool.max_batch_age = Duration::ZERO;
         let mut written = String::new();
         while spool.has_capacity() {
             let row = format!("{:03}\n", written.len());

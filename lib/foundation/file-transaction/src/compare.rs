@@ -184,7 +184,7 @@ pub fn setting_change(target: &str, name: &str, before: Option<&str>, after: Opt
     let digest = |value: Option<&str>| value.map(|value| files::sha256_hex(value.as_bytes()));
     Change {
         target: target.to_owned(),
-        path: name.starts_with('/').then(|| name.to_owned()),
+        path: if name.starts_with('/') { Some(name.to_owned()) } else { None },
         action: match (before, after) {
             (None, _) => Action::Create,
             (Some(_), Some(_)) => Action::Update,

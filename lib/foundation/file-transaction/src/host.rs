@@ -39,7 +39,8 @@ impl HostIdentity {
 
 /// Fails with [`Error::OtherHost`] unless the journal was written on this tree's host.
 pub(crate) fn verify_same_host(journal: &Journal, tree: &FileTree) -> Result<()> {
-    let (journal_host, current_host) = (&journal.host, HostIdentity::read(tree));
+    let journal_host = &journal.host;
+    let current_host = HostIdentity::read(tree);
     let is_same_host = if tree.is_target_explicit {
         is_same_name(&tree.target, &journal.target)
     } else if let (Some(journal_host), Some(current_host)) =
@@ -76,7 +77,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let etc = root.path().join("etc");
         let write_etc_files = |files: &[(&str, &str)]| {
-            files.iter().for_each(|(name, text)| fs::write(etc.join(name), text).unwrap());
+            for (name, text) in files {
+                fs::write(etc.join(name), text).unwrap();
+            }
         };
         fs::create_dir(&etc).unwrap();
         write_etc_files(before);

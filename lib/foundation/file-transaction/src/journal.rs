@@ -75,8 +75,7 @@ impl Journal {
         let mut directories: Vec<PathBuf> = Vec::new();
         for file in plan.files.iter().filter(|file| file.after.is_some()) {
             for missing_dir in compare::missing_directories(&file.resolved_path) {
-                let directory =
-                    Path::new("/").join(missing_dir.strip_prefix(&tree.root).unwrap_or(&missing_dir));
+                let directory = Path::new("/").join(missing_dir.trim_prefix(&tree.root));
                 if !directories.contains(&directory) {
                     directories.push(directory);
                 }
@@ -119,7 +118,8 @@ impl Journal {
 
     /// Sets the state and writes the journal so that it survives a power loss.
     pub(crate) fn store(&mut self, directory: &Path, state: JournalState) -> Result<()> {
-        (self.state, self.pid) = (state, std::process::id());
+        self.state = state;
+        self.pid = std::process::id();
         let path = directory.join("journal.json");
         let journal_json = serde_json::to_vec_pretty(self)
             .map_err(|error| Error::CorruptJournal { path: path.clone(), reason: error.to_string() })?;

@@ -136,7 +136,8 @@ impl TreeWriter {
             }
             let backup = entry.read_backup(index, &directory)?;
             write_snapshot(&entry.resolve(&self.tree)?, backup.as_ref())?;
-            let (target, path) = (&journal.target, &entry.path);
+            let target = &journal.target;
+            let path = &entry.path;
             reverted_change.changes.push(compare::file_change(
                 target,
                 path,
@@ -168,9 +169,11 @@ impl TreeWriter {
         self.write_setting(name, before.as_deref())?;
         // Read the value back, since restoring may have no effect: a swap file may have been deleted.
         let restored_value = self.tree.access_live(name, |live| live.read(name))?;
-        Ok((restored_value != current_value).then(|| {
-            compare::setting_change(target, name, current_value.as_deref(), restored_value.as_deref())
-        }))
+        if restored_value == current_value {
+            return Ok(None);
+        }
+
+        Ok(Some(compare::setting_change(target, name, current_value.as_deref(), restored_value.as_deref())))
     }
 
     /// Removes the temporary files that the killed process `pid` left next to a file.

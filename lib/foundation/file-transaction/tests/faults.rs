@@ -92,7 +92,7 @@ fn assert_recovers(root: &Path, old_files: &BTreeMap<OsString, (u32, String)>, s
 #[test]
 fn apply_writes_every_file() {
     let victim_root = std::env::var_os("CHANGE_VICTIM_ROOT");
-    let temp_dir = victim_root.is_none().then(|| tempfile::tempdir().unwrap());
+    let temp_dir = if victim_root.is_none() { Some(tempfile::tempdir().unwrap()) } else { None };
     let root = temp_dir.as_ref().map_or_else(|| Path::new(victim_root.as_ref().unwrap()), |dir| dir.path());
     if temp_dir.is_some() {
         create_old_tree(root);

@@ -180,8 +180,8 @@ fn recovery_removes_temp_files_of_an_interrupted_recovery() {
     let id = writer.begin(&plan).unwrap();
     writer.install(id, &plan).unwrap();
     // Attribute the change to another process, and make this process's recovery fail at a damaged backup.
-    let (journal, backup) =
-        (writer.journal_path(id).join("journal.json"), writer.journal_path(id).join("0.before"));
+    let journal = writer.journal_path(id).join("journal.json");
+    let backup = writer.journal_path(id).join("0.before");
     let own_pid = std::process::id();
     let journal_json = fs::read_to_string(&journal).unwrap();
     fs::write(&journal, journal_json.replace(&format!("\"pid\": {own_pid}"), "\"pid\": 0")).unwrap();

@@ -134,7 +134,8 @@ impl<T> PathContext<T> for nix::Result<T> {
 /// # Errors
 /// Fails if the file cannot be read or is larger.
 pub fn read(path: &Path, limit_bytes: u64) -> Result<Vec<u8>> {
-    let (file, mut content) = (File::open(path).with_path(path)?, Vec::new());
+    let file = File::open(path).with_path(path)?;
+    let mut content = Vec::new();
     let is_too_large =
         file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > limit_bytes);
     if is_too_large
@@ -155,7 +156,8 @@ pub fn sha256_hex(content: &[u8]) -> String {
 /// # Errors
 /// Fails if `input` cannot be read.
 pub fn sha256_hex_reader(mut input: impl Read) -> io::Result<String> {
-    let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
+    let mut hasher = Sha256::new();
+    let mut buffer = vec![0; 256 << 10];
     loop {
         match input.read(&mut buffer)? {
             0 => return Ok(data_encoding::HEXLOWER.encode(&hasher.finalize())),

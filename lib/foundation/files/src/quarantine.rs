@@ -25,5 +25,5 @@ pub fn quarantine(path: &Path) -> Result<PathBuf> {
 pub fn expired_quarantine(entry: &fs::DirEntry) -> Option<String> {
     let name = entry.file_name().to_str()?.strip_suffix(SUFFIX)?.to_owned();
     let renamed_at = UNIX_EPOCH + Duration::from_secs(entry.metadata().ok()?.ctime().try_into().ok()?);
-    (renamed_at.elapsed().ok()? > RETENTION).then_some(name)
+    if renamed_at.elapsed().ok()? > RETENTION { Some(name) } else { None }
 }

@@ -70,7 +70,7 @@ pub fn read_secret_bytes(reference: &SecretRef) -> Result<Vec<u8>> {
 /// Reads a secret without its final line end. Other white space may be meant, so it stays, with a warning.
 fn read_line(reference: &SecretRef) -> Result<String> {
     let text = read_secret_text(reference)?;
-    let secret = text.strip_suffix('\n').map_or(&*text, |line| line.strip_suffix('\r').unwrap_or(line));
+    let secret = text.strip_suffix('\n').map_or(&*text, |line| line.trim_suffix('\r'));
     let trimmed = secret.trim();
     if trimmed != secret && !trimmed.is_empty() && !trimmed.contains('\n') {
         warn_once(

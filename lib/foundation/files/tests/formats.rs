@@ -167,7 +167,9 @@ fn reports_truncated_and_corrupt_input() {
 fn rejects_a_decompression_bomb() {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     let spaces = vec![b' '; 1 << 20];
-    (0..80).for_each(|_| encoder.write_all(&spaces).unwrap());
+    for _ in 0..80 {
+        encoder.write_all(&spaces).unwrap();
+    }
     let gzip_bomb = encoder.finish().unwrap();
     assert!(read_records(&gzip_bomb, 1000).unwrap_err().contains("more than 64 MiB"));
 }

@@ -17,7 +17,8 @@ mod tests {
 
     #[test]
     fn delay_doubles_up_to_the_cap_with_at_most_half_jitter() {
-        let (initial, max) = (Duration::from_millis(100), Duration::from_secs(1));
+        let initial = Duration::from_millis(100);
+        let max = Duration::from_secs(1);
         for (attempt, nominal) in [(1, 100), (2, 200), (3, 400), (4, 800), (5, 1000), (40, 1000)] {
             let nominal = Duration::from_millis(nominal);
             for _ in 0..50 {

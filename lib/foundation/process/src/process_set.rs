@@ -133,11 +133,19 @@ impl<K> ProcessSet<K> {
                 .stdout(Stdio::piped())
                 .stderr(Stdio::piped());
             let mut child = spawn_group(&mut spec.command, stop)?;
-            let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+            let stdin = child.stdin.take();
+            let stdout = child.stdout.take();
+            let stderr = child.stderr.take();
             let prepare_polling = || -> io::Result<OwnedFd> {
-                stdin.as_ref().map_or(Ok(()), |pipe| set_nonblocking(pipe.as_fd()))?;
-                stdout.as_ref().map_or(Ok(()), |pipe| set_nonblocking(pipe.as_fd()))?;
-                stderr.as_ref().map_or(Ok(()), |pipe| set_nonblocking(pipe.as_fd()))?;
+                if let Some(pipe) = stdin.as_ref() {
+                    set_nonblocking(pipe.as_fd())?;
+                }
+                if let Some(pipe) = stdout.as_ref() {
+                    set_nonblocking(pipe.as_fd())?;
+                }
+                if let Some(pipe) = stderr.as_ref() {
+                    set_nonblocking(pipe.as_fd())?;
+                }
                 Ok(pidfd_open(rustix::process::Pid::from_child(&child), PidfdFlags::empty())?)
             };
             let pidfd = match prepare_polling() {

@@ -169,7 +169,8 @@ impl<S: Deref<Target = StopSignal>> Retry<S> {
 
     /// Restarts the attempts, the backoff and the timeout, after progress.
     pub fn reset(&mut self) {
-        (self.failures, self.last_progress_at) = (0, Instant::now());
+        self.failures = 0;
+        self.last_progress_at = Instant::now();
     }
 
     /// Returns the number of failed attempts since the last progress.
@@ -249,7 +250,8 @@ mod tests {
 
     #[test]
     fn long_retry_after_needs_a_time_limit_that_allows_it() {
-        let (delay, hour) = (Duration::from_mins(10), Duration::from_hours(1));
+        let delay = Duration::from_mins(10);
+        let hour = Duration::from_hours(1);
         assert_eq!(immediately().next_delay(Some(delay)), Err(RetryEnd::NoTimeLeft));
         assert_eq!(immediately().timeout(hour).next_delay(Some(delay)), Ok(delay));
         assert_eq!(immediately().deadline(Instant::now() + hour).next_delay(Some(delay)), Ok(delay));

@@ -30,7 +30,7 @@ static PROCESS_SIGNAL: OnceLock<Arc<AtomicUsize>> = OnceLock::new();
 /// Returns the reason for the stop request of this process, if there was one.
 pub fn requested_reason() -> Option<&'static str> {
     let signal = PROCESS_SIGNAL.get()?.load(Ordering::SeqCst);
-    (signal != 0).then(|| describe_signal(signal))
+    if signal != 0 { Some(describe_signal(signal)) } else { None }
 }
 
 /// The value that the flag holds, instead of a signal number, after the deadline.
@@ -88,7 +88,8 @@ impl StopSignal {
     /// Fails if the timer thread or its descriptor cannot be created.
     pub fn with_deadline(self, deadline: Option<Instant>) -> io::Result<Self> {
         if let Some(deadline) = deadline {
-            let (signal, mut wake_writer) = (Arc::clone(&self.signal), self.wake_writer.try_clone()?);
+            let signal = Arc::clone(&self.signal);
+            let mut wake_writer = self.wake_writer.try_clone()?;
             std::thread::Builder::new().name("deadline".to_owned()).spawn(move || {
                 std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
                 let _ = signal.compare_exchange(0, DEADLINE_REACHED, Ordering::SeqCst, Ordering::SeqCst);

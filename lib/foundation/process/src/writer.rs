@@ -73,13 +73,15 @@ impl<W: AsFd> InterruptibleWriter<W> {
     /// [`ErrorKind::BrokenPipe`] if the reader closes the pipe first. Also fails if the grace period after a
     /// stop request expires.
     pub fn wait_until_drained(&self) -> io::Result<()> {
-        let (mut unread_bytes, mut progress_at, mut delay) =
-            (u64::MAX, Instant::now(), Duration::from_micros(20));
+        let mut unread_bytes = u64::MAX;
+        let mut progress_at = Instant::now();
+        let mut delay = Duration::from_micros(20);
         // Only a pipe can hold unread output.
         while fcntl(&self.output, FcntlArg::F_GETPIPE_SZ).is_ok() {
             let queued_bytes = ioctl_fionread(&self.output)?;
             if queued_bytes < unread_bytes {
-                (unread_bytes, progress_at) = (queued_bytes, Instant::now());
+                unread_bytes = queued_bytes;
+                progress_at = Instant::now();
             }
             if unread_bytes == 0 || progress_at.elapsed() > READER_IDLE_TIMEOUT {
                 break;

@@ -57,7 +57,7 @@ impl Rule {
             status,
             severity: self.severity,
             why: self.failure.filter(|_| needs_fix).unwrap_or(self.why).to_owned(),
-            fix: self.fix.filter(|_| needs_fix).map(str::to_owned),
+            fix: if needs_fix { self.fix.map(str::to_owned) } else { None },
             reference: self.reference.map(str::to_owned),
             ..Finding::default()
         }

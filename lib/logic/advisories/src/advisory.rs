@@ -48,7 +48,9 @@ impl Advisory {
         self.affected.retain_mut(|package| {
             package.normalize().map_err(|error| self.invalid_ranges.push(error.0)).is_ok()
         });
-        if let Some(reason) = self.invalid_ranges.first().filter(|_| self.affected.is_empty()) {
+        if self.affected.is_empty()
+            && let Some(reason) = self.invalid_ranges.first()
+        {
             return Err(reason.clone().into());
         }
         self.affected.sort();

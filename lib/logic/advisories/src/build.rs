@@ -134,7 +134,9 @@ impl Builder {
             Index { aliases, inferred_streams: infer_streams(self.advisories()), ..Index::default() };
         let vulnerabilities = self.encode_vulnerabilities(&mut index);
         for (feed_index, feed) in self.feeds.iter().enumerate() {
-            feed.advisories.iter().for_each(|advisory| index.add_packages(advisory, feed_index));
+            for advisory in &feed.advisories {
+                index.add_packages(advisory, feed_index);
+            }
         }
         index.mentions.extend(index.sources.keys().map(|key| (key.clone(), Vec::new())));
         let bucket_count = index.mentions.len().max(1) as u64;
@@ -244,7 +246,8 @@ impl Builder {
     /// Drops entries that an authoritative feed overrides or that an earlier feed has too, and "not affected"
     /// entries unless a language package has the vulnerability.
     fn encode_entries<'a>(&self, index: &Index<'a>, mentions: &[Mention<'a>]) -> Vec<u8> {
-        let (mut entries, mut other_entries) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut other_entries = Vec::new();
         for mention in mentions {
             let is_authoritative = self.feeds[mention.feed_index].is_authoritative;
             index.push_entries(mention, if is_authoritative { &mut entries } else { &mut other_entries });
@@ -261,7 +264,9 @@ impl Builder {
         entries.dedup_by(|a, b| a.statement() == b.statement());
         entries.sort();
         let mut encoded_entries = Vec::new();
-        entries.iter().for_each(|entry| entry.write(&mut encoded_entries));
+        for entry in &entries {
+            entry.write(&mut encoded_entries);
+        }
         encoded_entries
     }
 }

@@ -25,7 +25,11 @@ impl BuildLine {
         let purl = package.purl.parse::<Purl>().ok();
         // `NAME:STREAM:VERSION:CONTEXT`
         let label = purl.as_ref().and_then(|purl| purl.qualifier("rpmmod")).unwrap_or_default();
-        let stream = label.contains(':').then(|| label.split(':').take(2).collect::<Vec<_>>().join(":"));
+        let stream = if label.contains(':') {
+            Some(label.split(':').take(2).collect::<Vec<_>>().join(":"))
+        } else {
+            None
+        };
         let source = package.source_name.as_ref().unwrap_or(&package.name);
         let has_kernel_series = [".amzn", "uek"].iter().any(|tag| package.version.contains(tag));
         Self {
@@ -68,7 +72,11 @@ impl BuildLine {
             return Some(usize::from(tag.is_some() && tag == minor_release_tag(fixed)));
         }
         if let (Some(stream), Some(_)) = (&self.stream, entry.streams().next()) {
-            return entry.streams().any(|other| is_same_stream(stream, other)).then_some(usize::MAX);
+            return if entry.streams().any(|other| is_same_stream(stream, other)) {
+                Some(usize::MAX)
+            } else {
+                None
+            };
         }
         // Only one side names a stream, or none. Most streams are named after the version: php:8.3 has 8.3.x.
         let streams = self.stream.as_deref().into_iter().chain(entry.streams());
@@ -80,7 +88,7 @@ impl BuildLine {
         let is_pinned = own_series.is_some_and(|series| {
             series.starts_with(|c: char| c.is_ascii_digit()) && !is_in_series(installed, series)
         });
-        (!is_other_series && common_numbers > usize::from(is_pinned)).then_some(common_numbers)
+        if !is_other_series && common_numbers > usize::from(is_pinned) { Some(common_numbers) } else { None }
     }
 }
 
@@ -103,7 +111,7 @@ fn product_tag(version: &str) -> Option<&str> {
         }
         let numbered = part.strip_prefix("el")?;
         let suffix = numbered.trim_start_matches(|c: char| c.is_ascii_digit());
-        (!suffix.is_empty() && suffix != numbered).then_some(suffix)
+        if !suffix.is_empty() && suffix != numbered { Some(suffix) } else { None }
     })
 }
 

@@ -125,7 +125,10 @@ impl Database {
     /// As [`Database::find_vulnerabilities`].
     pub fn find_sources(&self, package: &Package) -> Result<Option<Vec<String>>, Error> {
         let dataset = self.find_dataset(package.kind, package.distro.as_deref());
-        let Some(dataset) = dataset.filter(|_| package.kind == PackageType::Deb) else { return Ok(None) };
+        if package.kind != PackageType::Deb {
+            return Ok(None);
+        }
+        let Some(dataset) = dataset else { return Ok(None) };
         if self.read_key(&sources_key(&dataset.distro, ""))?.is_empty() {
             return Ok(None);
         }
@@ -148,7 +151,7 @@ impl Database {
             return Ok(Vec::new());
         };
         let binary = (package.name.as_str(), published_version(package));
-        let source = package.kind.is_distro().then_some(package.source_name.as_deref()).flatten();
+        let source = if package.kind.is_distro() { package.source_name.as_deref() } else { None };
         let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(binary.1)));
         let (name, version) = source.unwrap_or(binary);
         let mut installed_version = parse_comparable(package.kind, version);
@@ -257,7 +260,7 @@ impl Database {
         installed: Option<&Version<'_>>,
         package: &Package,
     ) -> Result<Vec<VulnerabilityMatch>, Error> {
-        let line = (package.kind == PackageType::Rpm).then(|| BuildLine::new(package));
+        let line = if package.kind == PackageType::Rpm { Some(BuildLine::new(package)) } else { None };
         let architecture = purl_architecture(&package.purl);
         let encoded_entries = self.read_entries(dataset, name)?;
         let entries = self.decode_entries(&encoded_entries)?;
@@ -364,7 +367,7 @@ impl Database {
                 .reference
                 .or_else(|| default_reference(entry, dataset, &vulnerability.id)),
             epss_ppm: vulnerability.epss_ppm,
-            exploited: self.header.has_exploited_list.then_some(vulnerability.is_exploited),
+            exploited: if self.header.has_exploited_list { Some(vulnerability.is_exploited) } else { None },
             id: vulnerability.id,
             aliases: vulnerability.aliases,
         })
@@ -445,7 +448,7 @@ fn published_version(package: &Package) -> &str {
 fn parse_comparable(kind: PackageType, version: &str) -> Option<Version<'_>> {
     let is_branch = version.starts_with("dev-") || version.ends_with("-dev");
     let parsed_version = Scheme::for_package_type(kind).parse(version).ok().map(Version::normalized);
-    parsed_version.filter(|_| kind != PackageType::Composer || !is_branch)
+    if kind != PackageType::Composer || !is_branch { parsed_version } else { None }
 }
 
 /// Returns a URL for a vulnerability whose advisories have no reference.
@@ -454,8 +457,10 @@ fn default_reference(entry: &PackageEntry<'_>, dataset: &Dataset, id: &str) -> O
         Some(format!("https://security-tracker.debian.org/tracker/{id}"))
     } else if entry.id.starts_with("RUSTSEC-") {
         Some(format!("https://rustsec.org/advisories/{}.html", entry.id))
+    } else if id.starts_with("CVE-") {
+        Some(format!("https://nvd.nist.gov/vuln/detail/{id}"))
     } else {
-        id.starts_with("CVE-").then(|| format!("https://nvd.nist.gov/vuln/detail/{id}"))
+        None
     }
 }
 

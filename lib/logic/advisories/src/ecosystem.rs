@@ -51,7 +51,7 @@ pub(crate) fn azure_dist_tag(release: &str) -> Option<String> {
 /// Stream has builds of its own, and no advisories.
 pub(crate) fn rebuilt_from(release: &str) -> Option<String> {
     let major = release.strip_prefix("centos-")?.split('.').next()?;
-    matches!(major, "6" | "7" | "8").then(|| format!("rhel-{major}"))
+    if matches!(major, "6" | "7" | "8") { Some(format!("rhel-{major}")) } else { None }
 }
 
 /// Returns the day after which feeds stop updating a release; `None` if unknown.
@@ -93,7 +93,7 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
         "Alpaquita" => (PackageType::Apk, "alpaquita"),
         "MinimOS" => return Some((PackageType::Apk, "minimos".into())),
         // With a suffix, such as `Echo:PyPI`, these are rebuilt language packages.
-        "Echo" => return release.is_empty().then(|| (PackageType::Deb, "echo".into())),
+        "Echo" => return if release.is_empty() { Some((PackageType::Deb, "echo".into())) } else { None },
         "Azure Linux" | "Photon OS" => {
             let major: u16 = release.split('.').next()?.parse().ok()?;
             let id = match system {
@@ -124,13 +124,13 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
         "SUSE" => return suse_release(release).map(|release| (PackageType::Rpm, release)),
         _ => return None,
     };
-    let release = release.strip_prefix("Leap ").unwrap_or(release);
+    let release = release.trim_prefix("Leap ");
     let release = if system == "Red Hat" { rhel_major_version(release)? } else { release };
     let release = release.trim_start_matches('v').trim_end_matches(":LTS");
     // Ubuntu Pro fixes apply to the packages of the regular archive. `Pro:FIPS:22.04` has separate packages.
-    let release = release.strip_prefix("Pro:").unwrap_or(release);
+    let release = release.trim_prefix("Pro:");
     let is_number = !release.is_empty() && release.chars().all(|c| c.is_ascii_digit() || c == '.');
-    is_number.then(|| (kind, format!("{id}-{release}")))
+    if is_number { Some((kind, format!("{id}-{release}"))) } else { None }
 }
 
 /// Returns the major version in `enterprise_linux:9::appstream` or, from RHEL 10 on, `enterprise_linux:10.1`,

@@ -42,7 +42,7 @@ pub(crate) fn infer_streams<'a>(
         }
         let max_count = counts.values().copied().max().filter(|count| 2 * count > components.len())?;
         counts.retain(|_, count| *count == max_count);
-        (counts.len() == 1).then(|| counts.into_keys().next().cloned()).flatten()
+        if counts.len() == 1 { counts.into_keys().next().cloned() } else { None }
     };
     unnamed.iter().filter_map(|(id, components)| Some((*id, best_stream(components)?))).collect()
 }

@@ -117,7 +117,11 @@ impl<'a> AdvisoryView<'a> {
         let length = self.packages.len();
         let mut reader = Reader(&self.packages[offset..]);
         std::iter::from_fn(move || {
-            (!reader.is_empty()).then(|| (length - reader.0.len(), decoded(PackageView::read(&mut reader))))
+            if reader.is_empty() {
+                None
+            } else {
+                Some((length - reader.0.len(), decoded(PackageView::read(&mut reader))))
+            }
         })
     }
 }
@@ -145,8 +149,11 @@ fn package_entry<'a>(summary: &str, package: &'a AffectedPackage) -> PackageEntr
     let has_module_fix = package.kind == PackageType::Rpm && package.ranges.iter().any(is_module_fix);
     let title = if package.stream.is_empty() { summary } else { &package.stream };
     let streams = streams_in_title(if has_module_fix { title } else { "" });
-    let architecture =
-        (!package.architecture.is_empty()).then(|| format!("{ARCHITECTURE_TAG}{}", package.architecture));
+    let architecture = if package.architecture.is_empty() {
+        None
+    } else {
+        Some(format!("{ARCHITECTURE_TAG}{}", package.architecture))
+    };
     let tags =
         streams.chain(package.is_binary_only.then_some(BINARY_ONLY_TAG)).chain(architecture.as_deref());
     PackageEntry {

@@ -108,7 +108,8 @@ impl Dataset {
         let mut datasets = Vec::new();
         for _ in 0..reader.read_varint()? {
             let kind = from_stored_code(&PACKAGE_TYPES_BY_CODE, reader.read_u8()?);
-            let (distro, feed_index) = (reader.read_str()?.to_owned(), reader.read_varint()?);
+            let distro = reader.read_str()?.to_owned();
+            let feed_index = reader.read_varint()?;
             datasets.extend(kind.ok().map(|kind| Self { kind, distro, feed_index }));
         }
         Ok(datasets)
@@ -175,7 +176,8 @@ impl Header {
     pub(crate) fn bucket_extent(offsets: &[u8]) -> Result<(u64, u64), DecodeError> {
         let (start, end) = offsets.split_at_checked(8).ok_or(DecodeError)?;
         let parse_offset = |bytes: &[u8]| bytes.try_into().map(u64::from_le_bytes).map_err(|_| DecodeError);
-        let (start, end) = (parse_offset(start)?, parse_offset(end)?);
+        let start = parse_offset(start)?;
+        let end = parse_offset(end)?;
         Ok((start, end.checked_sub(start).ok_or(DecodeError)?))
     }
 }
@@ -252,7 +254,7 @@ impl<'a> PackageEntry<'a> {
             let ranges = self.ranges.iter().map(|range| range.decode().describe());
             let range_descriptions: Vec<String> =
                 ranges.chain(self.versions.iter().map(|version| format!("= {version}"))).collect();
-            return (!range_descriptions.is_empty()).then(|| range_descriptions.join(" or "));
+            return if range_descriptions.is_empty() { None } else { Some(range_descriptions.join(" or ")) };
         };
         if let Some(range) = self.ranges.iter().find(|range| range.contains(scheme, installed)) {
             return Some(range.decode().describe());
@@ -365,7 +367,7 @@ impl<'a> StoredRange<'a> {
     }
 
     fn fixed_version(&self) -> Option<&'a str> {
-        (self.end_kind == 1).then_some(self.end)
+        if self.end_kind == 1 { Some(self.end) } else { None }
     }
 
     /// Whether the range contains a version. The builder has validated the bounds, so they parse.

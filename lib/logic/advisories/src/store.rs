@@ -47,7 +47,8 @@ impl Store {
         if preamble[..8] != DATABASE_MAGIC {
             return Err(Error::UnsupportedFormat { path: path.to_owned() });
         }
-        let (header_bytes, body_bytes) = (u64_at(&preamble, 8), u64_at(&preamble, 16));
+        let header_bytes = u64_at(&preamble, 8);
+        let body_bytes = u64_at(&preamble, 16);
         let checksum_bytes = body_bytes.div_ceil(BLOCK_BYTES as u64).saturating_mul(4);
         let body_offset = (PREAMBLE_BYTES as u64).saturating_add(header_bytes).saturating_add(checksum_bytes);
         if body_offset.checked_add(body_bytes) != Some(length) {

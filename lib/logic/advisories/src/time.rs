@@ -27,7 +27,10 @@ pub(crate) fn format_rfc3339(seconds: u64) -> Option<String> {
 /// Converts a stored timestamp; `None` if it is unknown or after the year 9999.
 pub(crate) fn to_system_time(seconds: u64) -> Option<SystemTime> {
     let is_valid = (1..253_402_300_800).contains(&seconds);
-    is_valid.then(|| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+    if !is_valid {
+        return None;
+    }
+    Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
 }
 
 #[cfg(test)]

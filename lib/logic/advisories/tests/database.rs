@@ -46,7 +46,9 @@ fn build_database(order: &[&str], should_reverse: bool) -> Vec<u8> {
         if should_reverse {
             feed_entries.reverse();
         }
-        feed_entries.into_iter().for_each(|item| add_entry(&mut builder, item));
+        for item in feed_entries {
+            add_entry(&mut builder, item);
+        }
     }
     builder.set_epss("CVE-2021-44228", 943_580);
     builder.add_exploited(["CVE-2021-44228".to_owned()]);

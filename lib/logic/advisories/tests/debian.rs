@@ -107,9 +107,11 @@ fn fixes_from_dsa_list(text: &str, release: &str) -> FixedVersions {
                 cves.trim_end_matches('}').split_whitespace().map(ToOwned::to_owned).collect();
         } else if let Some(fix) = line.trim().strip_prefix(release) {
             let [_, source, version, ..] = fix.split_whitespace().collect::<Vec<_>>()[..] else { continue };
-            for name in vulnerability_ids.iter().filter(|_| !version.starts_with('<')) {
-                let by_cve = fixes.entry(source.into()).or_default();
-                by_cve.entry(name.clone()).or_default().insert(version.into());
+            if !version.starts_with('<') {
+                for name in &vulnerability_ids {
+                    let by_cve = fixes.entry(source.into()).or_default();
+                    by_cve.entry(name.clone()).or_default().insert(version.into());
+                }
             }
         }
     }

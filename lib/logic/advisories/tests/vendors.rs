@@ -145,7 +145,8 @@ fn reads_fixed_unfixed_and_inapplicable_definitions_of_azure_linux() {
 fn reads_photon_metadata_and_reports_an_invalid_element() {
     let json = br#"[{"cve_id":"CVE-1","pkg":"curl","cve_score":9.8,"res_ver":"8.1-4.ph5","status":"Fixed"},
         {"cve_id":"CVE-2","pkg":"curl","cve_score":null,"res_ver":"NA","status":"Not Affected"}, {"cve_id":"CVE-3"}]"#;
-    let (mut entries, mut invalid_ids) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut invalid_ids = Vec::new();
     feed::parse_photon(json, |id, entry| match entry {
         Ok(entry) => entries.push(entry),
         Err(_) => invalid_ids.push(id.to_owned()),

@@ -103,6 +103,8 @@ fn json_string_range(stream: &Stream, node: &Node, key: &str) -> Option<Range<us
         json_text[key_end..].trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
     let start = json_text.len() - from_value_start.len();
     let length = from_value_start.find(['"', '\\', '\n'])?;
-    from_value_start[length..].starts_with('"').then_some(())?;
+    if !from_value_start[length..].starts_with('"') {
+        return None;
+    }
     Some(node.range.start + start..node.range.start + start + length)
 }

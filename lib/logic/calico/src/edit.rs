@@ -60,7 +60,8 @@ impl DesiredSettings {
             return None;
         }
         let is_absent = setting.state != SettingState::Active;
-        let unless_default = |default: &str, value: String| (!is_absent || value != default).then_some(value);
+        let unless_default =
+            |default: &str, value: String| if !is_absent || value != default { Some(value) } else { None };
         match setting.kind {
             SettingKind::Cidr | SettingKind::FlannelNetwork => cidr.map(|cidr| cidr.to_string()),
             _ if setting.install_method == InstallMethod::Canal => None,
@@ -82,11 +83,21 @@ impl DesiredSettings {
             SettingKind::Autodetect => {
                 self.autodetect.clone().and_then(|method| unless_default(DEFAULT_AUTODETECT_METHOD, method))
             }
-            SettingKind::NodeAddress => is_ipv6.then(|| "autodetect".to_owned()),
+            SettingKind::NodeAddress => {
+                if is_ipv6 {
+                    Some("autodetect".to_owned())
+                } else {
+                    None
+                }
+            }
             SettingKind::Ipv6Support => Some("true".to_owned()),
             SettingKind::AssignIpv6 => cidr.map(|_| "true".to_owned()),
             SettingKind::Wireguard => {
-                cidr.filter(|_| self.wireguard == Some(true)).map(|_| "true".to_owned())
+                if self.wireguard == Some(true) {
+                    cidr.map(|_| "true".to_owned())
+                } else {
+                    None
+                }
             }
             SettingKind::Mtu | SettingKind::Backend => None,
         }
@@ -155,8 +166,10 @@ fn has_alias(node: &Node, anchor: usize) -> bool {
 
 /// Whether a setting is active and already has the value, in any equivalent spelling.
 fn has_value(setting: &Setting, value: &str) -> bool {
-    let Some(current_value) = setting.value.as_deref().filter(|_| setting.state == SettingState::Active)
-    else {
+    if setting.state != SettingState::Active {
+        return false;
+    }
+    let Some(current_value) = setting.value.as_deref() else {
         return false;
     };
     match setting.kind {

@@ -21,7 +21,8 @@ pub struct PoolEncapsulation<'a, 's> {
 pub fn pool_encapsulations<'a, 's>(settings: &'a [Setting<'s>]) -> Vec<PoolEncapsulation<'a, 's>> {
     let mut encapsulations = Vec::new();
     for setting in settings {
-        let active_value = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
+        let active_value =
+            if setting.state == SettingState::Active { setting.value.as_deref() } else { None };
         match (setting.kind, setting.family) {
             (SettingKind::Encap, _) => encapsulations.push(PoolEncapsulation {
                 setting,
@@ -55,7 +56,8 @@ fn from_mode_variables<'a, 's>(
     let mode = |setting: Option<&Setting>| {
         setting.map_or(Some(EncapMode::Never), |s| convert::parse_encap_mode(&active_value(s)))
     };
-    let (ipip_mode, vxlan_mode) = (mode(ipip), mode(Some(vxlan)));
+    let ipip_mode = mode(ipip);
+    let vxlan_mode = mode(Some(vxlan));
     let deciding_setting = ipip.filter(|_| ipip_mode != Some(EncapMode::Never)).unwrap_or(vxlan);
     let configured_settings =
         ipip.into_iter().chain([vxlan]).filter(|setting| !active_value(setting).is_empty());

@@ -64,7 +64,7 @@ pub(crate) fn find_settings<'s>(
     let settings = CALICO_ENV_VARIABLES.into_iter().filter_map(|(variable, kind, family, predecessors)| {
         let env_var = env.find(variable).or_else(|| {
             let should_include = family == Family::V4 || include_ipv6;
-            should_include.then(|| env.describe_absent(variable, predecessors))
+            if should_include { Some(env.describe_absent(variable, predecessors)) } else { None }
         })?;
         Some(Setting {
             install_method,
@@ -118,7 +118,8 @@ impl<'s> EnvList<'s, '_> {
 
     /// Describes a variable whose `name` line is not commented out.
     fn describe_active(&self, variable: &str, item: &'s Node) -> EnvVar<'s> {
-        let (line, end_line) = (Some(item.line), self.end_line(item));
+        let line = Some(item.line);
+        let end_line = self.end_line(item);
         let active_var = |value: Option<String>, site| EnvVar {
             value,
             state: SettingState::Active,
@@ -246,7 +247,8 @@ impl EnvVar<'_> {
     /// Marks a CIDR variable with an empty value as incomplete.
     fn treat_empty_cidr_as_incomplete(mut self, variable: &str) -> Self {
         if variable.ends_with("_CIDR") && self.value.as_deref() == Some("") {
-            (self.value, self.state) = (None, SettingState::Incomplete);
+            self.value = None;
+            self.state = SettingState::Incomplete;
         }
         self
     }

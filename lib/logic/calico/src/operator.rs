@@ -52,10 +52,9 @@ pub(crate) fn find_settings<'s>(
     );
     for family in [Family::V4, Family::V6] {
         let autodetection = calico_network.autodetection_setting(family);
-        settings.extend(
-            (family == Family::V4 || include_ipv6 || autodetection.state == SettingState::Active)
-                .then_some(autodetection),
-        );
+        if family == Family::V4 || include_ipv6 || autodetection.state == SettingState::Active {
+            settings.push(autodetection);
+        }
     }
     for (key, kind) in [("mtu", SettingKind::Mtu), ("bgp", SettingKind::Backend)] {
         let field = format!("spec.calicoNetwork.{key}");
@@ -88,7 +87,7 @@ impl<'s> Installation<'s, '_> {
             kind,
             family,
             field: field.to_owned(),
-            value: node.text().filter(|_| !node.is_null()).map(str::to_owned),
+            value: if node.is_null() { None } else { node.text().map(str::to_owned) },
             state: if node.is_null() { SettingState::Incomplete } else { SettingState::Active },
             line: Some(node.line),
             overridden_line: None,
@@ -153,9 +152,11 @@ impl<'s> CalicoNetwork<'s, '_> {
             .filter(|(_, pool)| is_in_family(pool))
             .flat_map(|(n, pool)| self.pool_settings(family, n, pool))
             .collect();
-        for setting in settings.iter_mut().filter(|_| has_several_pools) {
-            let line = setting.line.unwrap_or(self.key_node.line);
-            setting.edit_site = EditSite::NotEditable(line, "more than one pool of this family");
+        if has_several_pools {
+            for setting in &mut settings {
+                let line = setting.line.unwrap_or(self.key_node.line);
+                setting.edit_site = EditSite::NotEditable(line, "more than one pool of this family");
+            }
         }
         if settings.is_empty() {
             let edit_site = match pools_node {

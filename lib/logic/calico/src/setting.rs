@@ -119,7 +119,9 @@ pub fn find_settings<'s>(stream: &'s Stream<'_>, include_ipv6: bool) -> Result<V
     if settings.is_empty() {
         return Err(Error::NotCalico);
     }
-    roots().for_each(|root| settings.extend(config_map::find_settings(stream, root)));
+    for root in roots() {
+        settings.extend(config_map::find_settings(stream, root));
+    }
     Ok(settings)
 }
 
@@ -128,10 +130,8 @@ pub(crate) fn describe_object(root: &Node) -> String {
     let text_at_path = |path: &[&str]| root.get_path(path).and_then(Node::text);
     let namespace =
         text_at_path(&["metadata", "namespace"]).map_or_default(|namespace| format!("{namespace}/"));
-    let (kind, name) = (
-        text_at_path(&["kind"]).unwrap_or_default(),
-        text_at_path(&["metadata", "name"]).unwrap_or_default(),
-    );
+    let kind = text_at_path(&["kind"]).unwrap_or_default();
+    let name = text_at_path(&["metadata", "name"]).unwrap_or_default();
     format!("{kind} {namespace}{name}")
 }
 

@@ -99,10 +99,9 @@ impl Stream<'_> {
         let end = self.read_from(topic, offset, |_, value| {
             if let Some(change) = change::read(value) {
                 is_replaced |= change.op == Op::Truncate;
-                [change.before, change.after]
-                    .into_iter()
-                    .flatten()
-                    .for_each(|row| on_key(&digester.key(row.as_bytes())));
+                for row in [change.before, change.after].into_iter().flatten() {
+                    on_key(&digester.key(row.as_bytes()));
+                }
             }
             Ok(())
         })?;

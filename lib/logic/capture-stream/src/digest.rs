@@ -42,7 +42,9 @@ impl<'a> Digester<'a> {
                 values[*index] = canonical(value, column_type, 0);
             }
         });
-        values.extend(parsed.is_err().then(|| String::from_utf8_lossy(row).into_owned()));
+        if parsed.is_err() {
+            values.push(String::from_utf8_lossy(row).into_owned());
+        }
         values
     }
 
@@ -103,7 +105,7 @@ fn canonical(value: Value, column_type: &str, depth: usize) -> String {
             _ = ndjson::for_each_field(json.as_bytes(), |name, value| {
                 _ = fields.insert(name.decode().into_owned(), canonical(value, "json", depth + 1));
             });
-            let undecoded = fields.get("b64").filter(|_| column_type == "string");
+            let undecoded = if column_type == "string" { fields.get("b64") } else { None };
             let bytes = undecoded
                 .and_then(|base64| data_encoding::BASE64.decode(base64.trim_matches('"').as_bytes()).ok());
             bytes.map_or_else(|| object(fields.iter()), |bytes| quoted(&String::from_utf8_lossy(&bytes)))
@@ -131,12 +133,15 @@ fn canonical_time(text: &str) -> String {
     let exact = || {
         time::parse_micros(text).or_else(|| Some(i64::from(time::parse_days(text)?) * time::MICROS_PER_DAY))
     };
-    let micros = match year {
-        _ if text.starts_with('-') || text.ends_with(" BC") => Some(first),
-        _ if text == "infinity" => Some(last),
-        Ok(10_000..) => Some(last),
-        Ok(_) => exact(),
-        Err(_) => return quoted(text),
+    let micros = if text.starts_with('-') || text.ends_with(" BC") {
+        Some(first)
+    } else {
+        match year {
+            _ if text == "infinity" => Some(last),
+            Ok(10_000..) => Some(last),
+            Ok(_) => exact(),
+            Err(_) => return quoted(text),
+        }
     };
     micros.map_or(NULL.to_owned(), |micros| {
         let mut time = String::new();

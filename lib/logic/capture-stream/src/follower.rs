@@ -229,7 +229,10 @@ impl Follower<'_> {
                 new_topics.push(table.topic.clone());
             }
         }
-        new_topics.iter().try_for_each(|name| self.open_table(name))
+        for name in &new_topics {
+            self.open_table(name)?;
+        }
+        Ok(())
     }
 
     /// Retries the stopped tables, and with `checks_all` looks for copies that others have changed.
@@ -237,10 +240,10 @@ impl Follower<'_> {
         let due = self.topics.iter().filter(|(_, topic)| {
             topic.table.as_ref().is_none_or(|table| checks_all && !table.is_in_snapshot)
         });
-        due.map(|(name, _)| name.clone())
-            .collect::<Vec<_>>()
-            .iter()
-            .try_for_each(|name| self.open_table(name))
+        for name in &due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.open_table(name)?;
+        }
+        Ok(())
     }
 
     fn open_table(&mut self, name: &str) -> fault::Result<()> {
@@ -252,7 +255,9 @@ impl Follower<'_> {
             (Err(error), _) => return self.stop_table(name, error),
             (Ok(stored), Some(topic)) if topic.table.as_ref().is_none_or(|table| table.stored != stored) => {
                 topic.next_offset = stored.as_ref().map_or(0, |stored| stored.offset);
-                (topic.table, topic.goal, self.needs_consumer) = (Some(Table::new(name, stored)), None, true);
+                topic.table = Some(Table::new(name, stored));
+                topic.goal = None;
+                self.needs_consumer = true;
             }
             _ => {}
         }
@@ -270,7 +275,8 @@ impl Follower<'_> {
             self.options.observer.warn(format!("{name} is stopped: {error}"));
         }
         self.needs_consumer |= topic.table.take().is_some();
-        (topic.status.problem, topic.goal) = (problem, None);
+        topic.status.problem = problem;
+        topic.goal = None;
         Ok(())
     }
 
@@ -298,7 +304,8 @@ impl Follower<'_> {
         let ends = self.uncommitted.end_offsets(&partitions).context(CONTEXT)?;
         for (name, topic) in &mut self.topics {
             let partition = TopicPartition::new(name, 0);
-            (topic.is_assigned, topic.is_at_eof) = (offsets.contains_key(&partition), false);
+            topic.is_assigned = offsets.contains_key(&partition);
+            topic.is_at_eof = false;
             let Some((start, end)) = offsets.get_mut(&partition).zip(ends.get(&partition)) else {
                 topic.goal = None;
                 continue;
@@ -309,14 +316,16 @@ impl Follower<'_> {
             topic.next_offset = *start;
             topic.goal = topic.goal.map(|(position, offset)| (position, offset.min(*end)));
         }
-        (self.needs_consumer, self.received_at) = (false, Instant::now());
+        self.needs_consumer = false;
+        self.received_at = Instant::now();
         let group = self.stream.pipeline.sink_group(self.options.sink);
         Consumer::assigned(&self.stream.connection, Some(&group), Isolation::Committed, &offsets)
             .context(CONTEXT)
     }
 
     fn set_goals(&mut self) -> fault::Result<()> {
-        let (positions, is_bounded) = (&self.reader.state.source.positions, self.options.is_bounded);
+        let positions = &self.reader.state.source.positions;
+        let is_bounded = self.options.is_bounded;
         let needs_goal = |name: &str, topic: &Topic| {
             topic.goal.is_none()
                 && topic.table.as_ref().is_some_and(|table| is_bounded || table.position() < positions[name])
@@ -329,7 +338,8 @@ impl Follower<'_> {
             let end = ends.get(&TopicPartition::new(name, 0)).copied();
             if end.is_some_and(|end| !topic.is_assigned || end < topic.next_offset) {
                 // The topic was created again.
-                (topic.next_offset, self.needs_consumer) = (0, true);
+                topic.next_offset = 0;
+                self.needs_consumer = true;
             }
             topic.goal = Some((positions[name], end.unwrap_or_default()));
             topic.check_goal();
@@ -346,12 +356,14 @@ impl Follower<'_> {
         {
             match consumer.poll(time_left) {
                 Ok(Event::Message(message)) => {
-                    let (name, offset, value) =
-                        (message.topic(), message.offset(), message.value().unwrap_or_default());
+                    let name = message.topic();
+                    let offset = message.offset();
+                    let value = message.value().unwrap_or_default();
                     let Some(topic) = self.topics.get_mut(name) else { continue };
-                    (topic.next_offset, topic.is_at_eof) = (offset + 1, false);
-                    let (latest, marks) =
-                        (topic.latest_snapshot, Marks::read(&self.stream.name, message.headers()));
+                    topic.next_offset = offset + 1;
+                    topic.is_at_eof = false;
+                    let latest = topic.latest_snapshot;
+                    let marks = Marks::read(&self.stream.name, message.headers());
                     self.with_table(name, |table, copies, keep| {
                         table.push((offset, value, marks), latest, copies, keep)
                     })?;
@@ -440,12 +452,10 @@ impl Follower<'_> {
             return;
         }
         let offset = |(name, topic): (&String, &Topic)| {
-            let offset = topic
-                .table
-                .as_ref()
-                .filter(|_| topic.is_assigned)?
-                .first_waiting_offset()
-                .unwrap_or(topic.next_offset);
+            if !topic.is_assigned {
+                return None;
+            }
+            let offset = topic.table.as_ref()?.first_waiting_offset().unwrap_or(topic.next_offset);
             Some((TopicPartition::new(name, 0), CommittedOffset { offset, metadata: String::new() }))
         };
         if let Err(error) = consumer.commit(&self.topics.iter().filter_map(offset).collect()) {
@@ -455,7 +465,9 @@ impl Follower<'_> {
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn report(&mut self, is_finished: bool) -> fault::Result<()> {
-        self.topics.values_mut().for_each(|topic| topic.is_at_eof |= is_finished);
+        for topic in self.topics.values_mut() {
+            topic.is_at_eof |= is_finished;
+        }
         let mut copies = BTreeMap::new();
         for (name, topic) in &mut self.topics {
             // The comparison must not expect rows that it cannot see yet.

@@ -70,7 +70,7 @@ fn former_steps(pipeline: &Pipeline, connection: &Connection) -> fault::Result<V
 
     let mut steps = Vec::new();
     for topic in topics {
-        let Some(name) = topic.name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".state")) else {
+        let Some(name) = topic.name.strip_circumfix(&prefix, ".state") else {
             continue;
         };
         let is_source = pipeline.sources.iter().any(|source| source.name == name);

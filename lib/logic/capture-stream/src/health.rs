@@ -68,9 +68,13 @@ impl Stream<'_> {
                 .add(&SLOT, Status::Fail, &self.capture.name, format!("{} MiB", bytes >> 20))
                 .want(format!("at most {max}"));
         }
-        state.tables.iter().for_each(|(name, table)| report.check_table(name, table));
+        for (name, table) in &state.tables {
+            report.check_table(name, table);
+        }
         let sinks: Vec<_> = sinks.map(Sink::name).collect();
-        sinks.iter().for_each(|sink| report.check_sink(sink));
+        for sink in &sinks {
+            report.check_sink(sink);
+        }
         if !sinks.is_empty() {
             let two_pauses_ms = self.capture.verify.every.ms.saturating_mul(2);
             report.check_comparisons(&sinks, MAX_PROOF_AGE_MS.max(two_pauses_ms));
@@ -195,8 +199,8 @@ impl Report<'_> {
         };
         self.check_heartbeat(sink, reported.heartbeat);
         for (name, table) in self.state.tables.iter().filter(|(_, table)| !table.phase.is_dropped()) {
-            let (target, copy) =
-                (format!("{sink}/{name}"), reported.copies.get(&table.topic).cloned().unwrap_or_default());
+            let target = format!("{sink}/{name}");
+            let copy = reported.copies.get(&table.topic).cloned().unwrap_or_default();
             if let Some(problem) = &copy.problem {
                 self.add_problem(&target, name, problem);
             } else if copy.gap.is_some() {
@@ -210,7 +214,8 @@ impl Report<'_> {
     }
 
     fn check_comparisons(&mut self, sinks: &[&str], max_age_ms: u64) {
-        let (state, step) = (self.state, self.stream.capture.verifier_name());
+        let state = self.state;
+        let step = self.stream.capture.verifier_name();
         if state.verifier.heartbeat.at_ms == 0 && !state.failures.contains_key(&step) {
             self.add(&PROVEN, Status::Warn, &step, "the comparison has never run")
                 .fix("start this step: copy-diff --follow");

@@ -57,7 +57,8 @@ impl ResultFollower<'_> {
         let consumer =
             Consumer::assigned(self.connection, Some(&group), Isolation::Committed, &Offsets::new())
                 .context("connecting to Kafka")?;
-        let (mut problems, mut row_count) = (BTreeMap::new(), 0);
+        let mut problems = BTreeMap::new();
+        let mut row_count = 0;
         let mut marked_at = None::<Instant>;
         loop {
             let mut failure = None;
@@ -96,9 +97,16 @@ impl ResultFollower<'_> {
                 };
                 copies.abort(self.table.unwrap_or(topic));
                 copies.check_connection()?;
-                let unreported =
-                    if self.is_bounded { failure.replace(error) } else { is_new.then_some(error) };
-                unreported.into_iter().for_each(|error| self.observer.warn(error.to_string()));
+                let unreported = if self.is_bounded {
+                    failure.replace(error)
+                } else if is_new {
+                    Some(error)
+                } else {
+                    None
+                };
+                if let Some(error) = unreported {
+                    self.observer.warn(error.to_string());
+                }
             }
             if self.is_bounded {
                 return failure.map_or(self.report(row_count, true), Err);
@@ -188,7 +196,8 @@ impl Table<'_, '_> {
     }
 
     fn catch_up(&mut self) -> fault::Result<()> {
-        let (context, name) = (self.context(), self.follower.table.unwrap_or(self.topic));
+        let context = self.context();
+        let name = self.follower.table.unwrap_or(self.topic);
         let partitions = self.cluster.topic(self.topic).context(&context)?.topic_partitions();
         let topic_id = self.cluster.topic_id(self.topic).context(&context)?;
         let starts = self.cluster.start_offsets(&partitions).context(&context)?;
@@ -216,7 +225,7 @@ impl Table<'_, '_> {
             let generation = stored.as_ref().map_or(0, |state| state.position.snapshot);
             let (batch, offsets) = reader.read(&self.offsets, &ends, generation)?;
             *self.row_count += batch.message_count;
-            let base = stored.filter(|_| batch.generation == generation);
+            let base = if batch.generation == generation { stored } else { None };
             if base.is_none()
                 && (batch.generation > 0 && !batch.has_snapshot()
                     || batch.generation == 0 && has_gap && has_table)
@@ -246,7 +255,8 @@ impl Table<'_, '_> {
             };
             self.write(name, &batch, base.as_ref(), &state.columns)?;
             self.copies.commit(name, &state)?;
-            (self.offsets, stored) = (offsets, Some(state));
+            self.offsets = offsets;
+            stored = Some(state);
         }
     }
 

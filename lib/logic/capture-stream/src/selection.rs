@@ -68,7 +68,9 @@ impl<'a> Selection<'a> {
                 None => resolver.include(entry),
             }
         }
-        capture.rules.iter().for_each(|(entry, rules)| resolver.assign_rules(entry, rules));
+        for (entry, rules) in &capture.rules {
+            resolver.assign_rules(entry, rules);
+        }
         resolver.follow_inheritance();
         resolver.follow_renames(hidden, states);
         resolver.follow_shadows();
@@ -162,7 +164,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
 
     /// Returns the relations that an entry matches as a name, or else as a pattern.
     fn find_all(&self, entry: &str) -> Vec<&'r Relation> {
-        let named = self.find_name(entry).filter(|_| !entry.contains('*'));
+        let named = if entry.contains('*') { None } else { self.find_name(entry) };
         if named.is_some() || !wildcard::is_pattern(entry) {
             return named.into_iter().collect();
         }
@@ -197,12 +199,16 @@ impl<'a, 'r> Resolver<'a, 'r> {
     }
 
     fn include(&mut self, entry: &'a str) {
-        if let Some(relation) = self.find_name(entry).filter(|_| !entry.contains('*')) {
+        if let Some(relation) = self.find_name(entry)
+            && !entry.contains('*')
+        {
             self.matches_of(relation).is_selected = true;
             return;
         }
         let tables: Vec<_> = self.find_all(entry).into_iter().filter(|relation| relation.is_table).collect();
-        tables.iter().for_each(|table| self.matches_of(table).is_selected = true);
+        for table in &tables {
+            self.matches_of(table).is_selected = true;
+        }
         if tables.is_empty() && wildcard::is_pattern(entry) {
             self.report_unmatched(entry);
         } else if tables.is_empty() && self.selection.capture.may_include(entry) {
@@ -231,7 +237,8 @@ impl<'a, 'r> Resolver<'a, 'r> {
 
     /// Withholds a relation that an exclusion or an entry of `rules` may mean, unless the document has decided it by name.
     fn doubt(&mut self, relation: &'r Relation, entry: &str, reason: &str) -> bool {
-        let (capture, name) = (self.selection.capture, &relation.name);
+        let capture = self.selection.capture;
+        let name = &relation.name;
         let is_named_in = |entry: &String| self.find_name(entry).is_some_and(|named| named.name == *name);
         let (is_decided, fix) = if entry.starts_with('!') {
             let is_decided = capture.tables.iter().chain(capture.rules.keys()).any(is_named_in);
@@ -290,7 +297,8 @@ impl<'a, 'r> Resolver<'a, 'r> {
     fn follow_inheritance(&mut self) {
         for child in self.relations {
             for parent in self.ancestors(child) {
-                let (name, parent_name) = (&child.name, &parent.name);
+                let name = &child.name;
+                let parent_name = &parent.name;
                 if let Some(entry) = self.hiding_entry(parent) {
                     self.doubt(
                         child,
@@ -377,7 +385,9 @@ impl<'a, 'r> Resolver<'a, 'r> {
                     is_withheld |= self.doubt(relation, entry, &reason) && !is_in_place;
                 }
             }
-            self.selection.hidden.extend(is_withheld.then(|| table.clone()));
+            if is_withheld {
+                self.selection.hidden.push(table.clone());
+            }
         }
     }
 

@@ -26,7 +26,8 @@ pub(crate) fn find_meant<'r>(entry: &str, relations: &'r [Relation]) -> Vec<&'r 
     let entry = unquote(entry).to_lowercase().replace('%', "*").replace("\\.", ".");
     let entry = entry.trim_matches([' ', '\'', '^', '$']);
     let mut names = entry.rsplit('.');
-    let (name, schema) = (names.next().unwrap_or_default(), names.next());
+    let name = names.next().unwrap_or_default();
+    let schema = names.next();
     let is_known_schema = relations.iter().any(|relation| Some(&*relation.schema) == schema);
     let is_in_schema = |relation: &Relation| match schema {
         None => true,

@@ -72,7 +72,7 @@ impl Problem {
         Self {
             message: error.to_string(),
             fix: Some(error.hint_text().unwrap_or("remove the cause; the step retries by itself").to_owned()),
-            transient_since_ms: (error.kind() == FaultKind::Unavailable).then_some(since),
+            transient_since_ms: if error.kind() == FaultKind::Unavailable { Some(since) } else { None },
         }
     }
 }
@@ -254,7 +254,10 @@ impl State {
     pub fn lasting_failure(&self, step: &str) -> Option<&Problem> {
         let (failed_at_ms, problem) = self.failures.get(step)?;
         let is_current = *failed_at_ms >= self.source.heartbeat.at_ms;
-        (is_current && problem.transient_since_ms.is_none()).then_some(problem)
+        if !is_current || problem.transient_since_ms.is_some() {
+            return None;
+        }
+        Some(problem)
     }
 
     /// Takes an entry in place of the earlier one of its kind and name.
@@ -336,12 +339,15 @@ impl StateReader {
     }
 
     fn read_until(&mut self, end: i64, timeout: Duration) -> fault::Result<()> {
-        let (mut latest, mut next_offset, mut received_at) = (BTreeMap::new(), 0, Instant::now());
+        let mut latest = BTreeMap::new();
+        let mut next_offset = 0;
+        let mut received_at = Instant::now();
         loop {
             let wait = Duration::from_millis(if next_offset < end { 50 } else { 0 });
             match self.consumer.poll(wait).context(&self.context)? {
                 Event::Message(message) => {
-                    (next_offset, received_at) = (message.offset() + 1, Instant::now());
+                    next_offset = message.offset() + 1;
+                    received_at = Instant::now();
                     latest.insert(
                         message.key().unwrap_or_default().to_vec(),
                         message.value().map(<[u8]>::to_vec),
@@ -355,9 +361,10 @@ impl StateReader {
                 _ => {}
             }
         }
-        latest.iter().try_for_each(|(key, value)| {
-            self.state.apply(&String::from_utf8_lossy(key), value.as_deref(), &self.context)
-        })
+        for (key, value) in &latest {
+            self.state.apply(&String::from_utf8_lossy(key), value.as_deref(), &self.context)?;
+        }
+        Ok(())
     }
 }
 

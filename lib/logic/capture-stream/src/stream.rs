@@ -87,7 +87,7 @@ impl<'a> Stream<'a> {
 
     /// Finds a capture by its name, or else the only one.
     pub fn find_capture(pipeline: &'a Pipeline, name: Option<&str>) -> fault::Result<&'a Capture> {
-        let only = pipeline.captures.first().filter(|_| pipeline.captures.len() == 1);
+        let only = if pipeline.captures.len() == 1 { pipeline.captures.first() } else { None };
         name.map_or(only, |name| pipeline.capture(name)).ok_or_else(|| {
             let names: Vec<_> = pipeline.captures.iter().map(|capture| &*capture.name).collect();
             match names.join(", ") {
@@ -117,23 +117,26 @@ impl<'a> Stream<'a> {
         offset: i64,
         mut on_message: impl FnMut(&[u8], &[u8]) -> fault::Result<()>,
     ) -> fault::Result<Option<i64>> {
-        let (partitions, context) = ([TopicPartition::new(topic, 0)], format!("reading topic {topic}"));
+        let partitions = [TopicPartition::new(topic, 0)];
+        let context = format!("reading topic {topic}");
         if matches!(self.cluster.topic(topic), Err(kafka::Error::NoSuchTopic(_))) {
             return Ok(None);
         }
         let start = self.cluster.start_offsets(&partitions).context(&context)?[&partitions[0]];
         let end = self.cluster.settled_end_offsets(&partitions).context(&context)?[&partitions[0]];
         if !(start..end).contains(&offset) {
-            return Ok((offset == end).then_some(end));
+            return Ok(if offset == end { Some(end) } else { None });
         }
         let offsets = BTreeMap::from([(partitions[0].clone(), offset)]);
         let consumer =
             Consumer::assigned(&self.connection, None, Isolation::Committed, &offsets).context(&context)?;
-        let (mut next_offset, mut received_at) = (offset, Instant::now());
+        let mut next_offset = offset;
+        let mut received_at = Instant::now();
         while next_offset < end {
             match consumer.poll(Duration::from_millis(50)).context(&context)? {
                 Event::Message(message) => {
-                    (next_offset, received_at) = (message.offset() + 1, Instant::now());
+                    next_offset = message.offset() + 1;
+                    received_at = Instant::now();
                     on_message(message.key().unwrap_or_default(), message.value().unwrap_or_default())?;
                 }
                 Event::PartitionEof(_, offset) => next_offset = offset,
@@ -249,8 +252,10 @@ impl<'a> Writer<'a> {
 
     /// Writes an entry of the state.
     pub fn put(&self, entry: &Entry) -> fault::Result<()> {
-        let (topic, key, json) = (self.stream.state_topic(), entry.key(), state::encode(entry)?);
-        let value = (!entry.is_removal()).then_some(json.as_bytes());
+        let topic = self.stream.state_topic();
+        let key = entry.key();
+        let json = state::encode(entry)?;
+        let value = if entry.is_removal() { None } else { Some(json.as_bytes()) };
         self.send(OutgoingMessage {
             topic: &topic,
             key: Some(key.as_bytes()),

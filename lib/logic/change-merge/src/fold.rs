@@ -49,12 +49,15 @@ pub(crate) enum Kind {
 impl<K> Change<K> {
     /// Returns the key of the row that has the unchanged columns, if there are any.
     pub(crate) fn base_key(&self) -> Option<&K> {
-        (!self.unchanged.is_empty()).then(|| self.old_key.as_ref().unwrap_or(&self.key))
+        if self.unchanged.is_empty() {
+            return None;
+        }
+        Some(self.old_key.as_ref().unwrap_or(&self.key))
     }
 
     /// Returns the old key, if this is a key change that takes columns along.
     pub(crate) fn moved_key(&self) -> Option<&K> {
-        self.old_key.as_ref().filter(|_| !self.unchanged.is_empty())
+        if self.unchanged.is_empty() { None } else { self.old_key.as_ref() }
     }
 
     pub(crate) fn age(&self, version: &Version) -> Age {
@@ -155,7 +158,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         }
         let mut is_applied = age >= Age::Tie;
         let mut row = None;
-        if let Some(after) = change.after.as_ref().filter(|_| is_applied) {
+        if is_applied && let Some(after) = &change.after {
             row = self.complete_row(change, after);
             if row.is_none() && age == Age::Tie {
                 // This is a replay, and the first time has removed the old row.
@@ -165,13 +168,15 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
                 return Outcome::LacksBase;
             }
         }
-        let old_key = change.old_key.as_ref().filter(|_| change.old_key_removal != OldKeyRemoval::Unpaired);
+        let old_key =
+            if change.old_key_removal == OldKeyRemoval::Unpaired { None } else { change.old_key.as_ref() };
         if let Some(old_key) = old_key.filter(|key| self.age(change, key) >= Age::Tie) {
             let entry = self.entry(old_key);
-            let copied = entry.copied_by(change).filter(|_| is_applied);
+            let copied = if is_applied { entry.copied_by(change) } else { None };
             entry.set(change, old_key, None);
             entry.is_moved |= copied.is_some();
-            entry.version.copied = copied.filter(|_| change.old_key_removal == OldKeyRemoval::Included);
+            entry.version.copied =
+                if change.old_key_removal == OldKeyRemoval::Included { copied } else { None };
         }
         if !is_applied {
             return if age == Age::Older { self.explain_older(change) } else { Outcome::Unchanged };
@@ -186,14 +191,15 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         if entry.delete_one_of_two(change) {
             return outcome;
         }
-        let copied = entry.copied_by(change).filter(|_| change.old_key.is_none());
+        let copied = if change.old_key.is_none() { entry.copied_by(change) } else { None };
         let is_second_row = has_row
             && age == Age::Newer
             && (change.op, change.kind) == (Op::Insert, Kind::Log { is_unique: false })
             && change.position.has_offset();
-        let displaced = is_second_row.then(|| Box::new(entry.clone()));
+        let displaced = if is_second_row { Some(Box::new(entry.clone())) } else { None };
         entry.set(change, &change.key, row);
-        (entry.version.copied, entry.displaced) = (copied, displaced);
+        entry.version.copied = copied;
+        entry.displaced = displaced;
         outcome
     }
 
@@ -255,7 +261,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
                 row.json = copy_columns(after, &old_row.json, &change.unchanged).into();
                 row.base = old_row.base.clone().and_then(|(key, mut columns)| {
                     columns.retain(|name| change.unchanged.contains(name));
-                    (!columns.is_empty()).then_some((key, columns))
+                    if columns.is_empty() { None } else { Some((key, columns)) }
                 });
             }
         }
@@ -277,7 +283,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             let is_unseen = copied.change.as_ref().is_none_or(|seen| seen.compare(&change.position).is_lt());
             let is_relevant = is_unseen && change.after.is_some() && change.age(self.floor) >= Age::Tie;
             let is_set = |name: &&String| change.old_key.is_some() || !change.unchanged.contains(name);
-            copied.columns.iter().find(is_set).filter(|_| is_relevant)
+            if is_relevant { copied.columns.iter().find(is_set) } else { None }
         });
         missed_column.map_or(Outcome::Superseded, |name| Outcome::MissedValue(name.clone()))
     }
@@ -290,8 +296,10 @@ impl<K: PartialEq> Entry<K> {
             |earlier: &&Copied| change.unchanged.iter().all(|name| earlier.columns.contains(name));
         let source = self.version.copied.as_deref().filter(has_omitted_all);
         let source = source.map_or(&self.version.change, |earlier| &earlier.change);
-        (!change.unchanged.is_empty())
-            .then(|| Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
+        if change.unchanged.is_empty() {
+            return None;
+        }
+        Some(Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
     }
 
     /// Applies a delete to the one of two rows that it describes. Returns false if the key has only one.
@@ -299,7 +307,10 @@ impl<K: PartialEq> Entry<K> {
         let (Some(displaced), Row::New(row)) = (self.displaced.take(), &self.row) else { return false };
         let is_same_transaction =
             self.version.change.as_ref().is_some_and(|insert| insert.is_simultaneous(&change.position));
-        let Some(deleted_row) = change.deleted_row.as_deref().filter(|_| is_same_transaction) else {
+        if !is_same_transaction {
+            return false;
+        }
+        let Some(deleted_row) = change.deleted_row.as_deref() else {
             return false;
         };
         if differ(&row.json, deleted_row) {
@@ -319,13 +330,15 @@ impl<K: PartialEq> Entry<K> {
             Kind::Log { .. } | Kind::Tombstone => self.version.change = position,
         }
         self.row = row.map_or(Row::Absent, Row::New);
-        (self.line, self.displaced) = (Some(change.line.clone()), None);
+        self.line = Some(change.line.clone());
+        self.displaced = None;
     }
 }
 
 /// Whether two JSON objects have other values in a field that both have.
 fn differ(left: &str, right: &str) -> bool {
-    let (mut values, mut is_different) = (HashMap::new(), false);
+    let mut values = HashMap::new();
+    let mut is_different = false;
     let _ = ndjson::for_each_field(left.as_bytes(), |name, value| _ = values.insert(name.decode(), value));
     let _ = ndjson::for_each_field(right.as_bytes(), |name, value| {
         is_different |= values.get(&name.decode()).is_some_and(|other| json_text(*other) != json_text(value));

@@ -66,7 +66,7 @@ pub fn row_identity(row: &str, columns: &[String]) -> Option<String> {
         }
     }
     identity.push(b'}');
-    String::from_utf8(identity).ok().filter(|_| !columns.is_empty())
+    if columns.is_empty() { None } else { String::from_utf8(identity).ok() }
 }
 
 /// Returns the names of the fields of a JSON object that are not null.
@@ -94,7 +94,7 @@ fn message_key_columns(line: &[u8]) -> Vec<String> {
     let Some(key) = field(line, "key") else { return Vec::new() };
     let names = field_names(&key);
     let has_envelope = names.iter().all(|name| name == "schema" || name == "payload");
-    let payload = has_envelope.then(|| field(key.as_bytes(), "payload")).flatten();
+    let payload = if has_envelope { field(key.as_bytes(), "payload") } else { None };
     payload.map_or(names, |payload| field_names(&payload))
 }
 

@@ -74,7 +74,11 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             old_key,
             key,
             op: change.op,
-            deleted_row: change.before.filter(|_| change.op == Op::Delete && !is_unique).map(Into::into),
+            deleted_row: if change.op == Op::Delete && !is_unique {
+                change.before.map(Into::into)
+            } else {
+                None
+            },
             after: change.after.map(Into::into),
             unchanged: change.unchanged,
             position: change.position,
@@ -86,7 +90,9 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 
     /// Adds a tombstone, which deletes the row of its key unless a later message of its partition has written it.
     pub fn push_tombstone(&mut self, key: K, line: Line) {
-        let (kind, unchanged, position) = (Kind::Tombstone, Vec::new(), Position::from_message(&line.text));
+        let kind = Kind::Tombstone;
+        let unchanged = Vec::new();
+        let position = Position::from_message(&line.text);
         self.push(Change {
             kind,
             key,
@@ -191,7 +197,9 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 self.counts(record.line().input).superseded += 1;
             }
         }
-        self.tables.drain().for_each(|table| state.record_table(&table));
+        for table in self.tables.drain() {
+            state.record_table(&table);
+        }
         if let Some((key, position)) =
             self.message_key.as_ref().filter(|(key, _)| state.keyed_since(key).is_none())
         {
@@ -202,7 +210,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         let former_latest = state.latest.clone();
         for change in records.iter().filter_map(Record::as_change) {
             if change.kind == Kind::Snapshot && state.record_snapshot(&change.position) {
-                (self.new_snapshot, has_new_snapshot) = (Some(change.position.clone()), true);
+                self.new_snapshot = Some(change.position.clone());
+                has_new_snapshot = true;
             } else if change.kind == (Kind::Log { is_unique: true }) {
                 state.latest.advance_to(&change.position);
             }
@@ -223,7 +232,10 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             }
         }
         self.apply_changes(target, run.changes, &state)?;
-        let Some(snapshot) = self.new_snapshot.as_ref().filter(|_| has_new_snapshot) else { return Ok(()) };
+        if !has_new_snapshot {
+            return Ok(());
+        }
+        let Some(snapshot) = self.new_snapshot.as_ref() else { return Ok(()) };
         if !former_latest.has_gtid() && snapshot.compare(&former_latest).is_lt() {
             target.warn(
                 "the source's new snapshot is older than changes in the target, whose rows stay there",
@@ -286,7 +298,9 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             let writes = fold.into_writes();
             // A run that ends at a rejection must leave the evidence, so that the next one ends there too.
             for ((change, outcome), is_rejected) in changes.iter().zip(&outcomes).zip(&mut is_rejected) {
-                if let Some(error) = rejection(outcome).filter(|_| !*is_rejected) {
+                if let Some(error) = rejection(outcome)
+                    && !*is_rejected
+                {
                     self.reject(target, &change.line, error)?;
                     *is_rejected = true;
                 }

@@ -72,18 +72,22 @@ fn order_by_keys<K: Eq + Hash>(
     inserts_by_delete: &HashMap<usize, usize>,
 ) -> Vec<usize> {
     let node = |index: usize| inserts_by_delete.get(&index).copied().unwrap_or(index);
-    let (mut predecessors, mut last_by_key) = (vec![Vec::new(); records.len()], HashMap::new());
+    let mut predecessors = vec![Vec::new(); records.len()];
+    let mut last_by_key = HashMap::new();
     for (index, record) in records.iter().enumerate() {
         let previous = record.as_change().and_then(|change| last_by_key.insert(&change.key, node(index)));
         predecessors[node(index)].extend(previous);
     }
-    let (mut order, mut is_visited) = (Vec::with_capacity(records.len()), vec![false; records.len()]);
+    let mut order = Vec::with_capacity(records.len());
+    let mut is_visited = vec![false; records.len()];
     for start in (0..records.len()).map(node) {
         let mut path = Vec::from_iter((!std::mem::replace(&mut is_visited[start], true)).then_some(start));
         while let Some(&index) = path.last() {
             match predecessors[index].pop() {
                 Some(previous) => {
-                    path.extend((!std::mem::replace(&mut is_visited[previous], true)).then_some(previous));
+                    if !std::mem::replace(&mut is_visited[previous], true) {
+                        path.push(previous);
+                    }
                 }
                 None => order.extend(path.pop()),
             }

@@ -13,7 +13,8 @@ use crate::merger::Record;
 /// The position of a snapshot row does not place it among the changes, and a tombstone has none. Each stays
 /// behind the last change of its key and the last truncate that arrived before it, and otherwise comes first.
 pub(crate) fn by_position<K: Eq + Hash>(records: Vec<Record<K>>) -> Vec<Record<K>> {
-    let (mut last_changes, mut last_truncate) = (HashMap::new(), None);
+    let mut last_changes = HashMap::new();
+    let mut last_truncate = None;
     let mut places: Vec<(Option<&Position>, usize)> = Vec::with_capacity(records.len());
     for (index, record) in records.iter().enumerate() {
         let place = match record {

@@ -94,7 +94,7 @@ impl State {
             tables: self.tables.clone(),
             snapshots: self.snapshots.iter().map(Position::to_string).collect(),
             truncated: self.floor.to_string(),
-            latest: self.latest.has_offset().then(|| self.latest.to_string()),
+            latest: if self.latest.has_offset() { Some(self.latest.to_string()) } else { None },
             batches: self.batches.clone(),
             announcements: self.announcements.iter().map(Position::to_string).collect(),
             message_key: self.message_key.as_ref().map(|(key, position)| (key.clone(), position.to_string())),
@@ -145,7 +145,7 @@ impl State {
     /// Returns a position at which Debezium's messages had this key.
     pub(crate) fn keyed_since(&self, key: &[String]) -> Option<&Position> {
         let (stored_key, position) = self.message_key.as_ref()?;
-        (KeyFit::new(key, stored_key) == KeyFit::Same).then_some(position)
+        if KeyFit::new(key, stored_key) == KeyFit::Same { Some(position) } else { None }
     }
 
     /// Forgets all positions.

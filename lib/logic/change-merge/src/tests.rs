@@ -34,14 +34,16 @@ impl Memory {
 
     /// Applies records as one run that flushes after every `batch_size`.
     fn load(&mut self, records: &[Value], batch_size: usize) -> Result<(), Crash> {
-        let (mut merger, mut decoder) = (Merger::default(), Decoder::default());
+        let mut merger = Merger::default();
+        let mut decoder = Decoder::default();
         for (index, record) in records.iter().enumerate() {
             let text = record.to_string();
             let line = Line { input: 0, number: index as u64, text: text.as_bytes().into() };
             let key = |row: Option<&str>| serde_json::from_str::<Value>(row?).unwrap()["id"].as_u64();
             match decoder.decode_any(text.as_bytes()).unwrap().unwrap() {
                 Event::Row(change) => {
-                    let (old_key, new_key) = (key(change.before.as_deref()), key(change.after.as_deref()));
+                    let old_key = key(change.before.as_deref());
+                    let new_key = key(change.after.as_deref());
                     merger.push_change(change, new_key.or(old_key).unwrap(), old_key, line);
                 }
                 Event::Truncate(truncate) => merger.push_truncate(truncate, line),
@@ -150,7 +152,10 @@ fn history(statements: &[Statement], omits_long_values: bool) -> (Vec<Value>, BT
             (15.., Some(_)) => records.push(record("d", lsn, Some(id), Value::Null)),
             (_, old_row) => {
                 let mut after = row.clone();
-                if let Some(old_row) = old_row.as_ref().filter(|_| keeps_long && omits_long_values) {
+                if keeps_long
+                    && omits_long_values
+                    && let Some(old_row) = old_row.as_ref()
+                {
                     row["long"] = old_row["long"].clone();
                     after.as_object_mut().unwrap().remove("long");
                 }
@@ -314,7 +319,8 @@ fn the_truncate_of_a_partition_is_rejected_also_in_a_later_run() {
 
 #[test]
 fn an_update_that_was_split_into_a_delete_and_an_insert_keeps_its_row() {
-    let (delete, insert) = (record("d", 2, Some(1), Value::Null), record("c", 2, None, row(1, 2)));
+    let delete = record("d", 2, Some(1), Value::Null);
+    let insert = record("c", 2, None, row(1, 2));
     for halves in [[delete.clone(), insert.clone()], [insert, delete]] {
         let target =
             Memory::loaded(&[&[record("c", 1, None, row(1, 1))], &halves[..], &halves[..]].concat(), 1);
@@ -359,8 +365,9 @@ fn flatten(records: &[Value]) -> Vec<Value> {
         }));
     };
     for record in records {
-        let (old_id, id, mut after) =
-            (&record["before"]["id"], &record["after"]["id"], record["after"].clone());
+        let old_id = &record["before"]["id"];
+        let id = &record["after"]["id"];
+        let mut after = record["after"].clone();
         if after.is_object() && after.get("long").is_none() {
             after["long"] = "__debezium_unavailable_value".into();
         }

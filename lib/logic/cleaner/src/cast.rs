@@ -21,11 +21,11 @@ pub(crate) fn cast(json: &str, target: &Cast) -> Result<Option<String>, String> 
         Cast::Int => cast_int(json, kind, &unquoted_text),
         Cast::Decimal(digits) => cast_decimal(json, kind, &unquoted_text, *digits),
         Cast::Bool => cast_bool(kind, &unquoted_text),
-        Cast::Text => Ok((kind != JsonKind::Text).then(|| quoted(json))),
+        Cast::Text => Ok(if kind == JsonKind::Text { None } else { Some(quoted(json)) }),
         Cast::Timestamp(formats) => {
             let time = parse_timestamp(kind, &unquoted_text, formats)?;
             let converted_json = format!("\"{time}Z\"");
-            Ok((converted_json != json).then_some(converted_json))
+            Ok(if converted_json == json { None } else { Some(converted_json) })
         }
     }
 }
@@ -34,7 +34,7 @@ pub(crate) fn cast(json: &str, target: &Cast) -> Result<Option<String>, String> 
 /// path: most numbers need no arithmetic.
 fn split_canonical(raw: &str) -> Option<(&str, &str)> {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let unsigned = raw.strip_prefix('-').unwrap_or(raw);
+    let unsigned = raw.trim_prefix('-');
     let (integer, fraction) =
         unsigned.split_once('.').map_or((unsigned, None), |(integer, fraction)| (integer, Some(fraction)));
     let min_first_digit = if unsigned.len() < raw.len() { b'1' } else { b'0' };
@@ -43,12 +43,12 @@ fn split_canonical(raw: &str) -> Option<(&str, &str)> {
         && (integer.len() == 1 || !integer.starts_with('0'))
         && integer.as_bytes()[0] >= min_first_digit
         && unsigned.len() < 400;
-    is_canonical.then_some((integer, fraction.unwrap_or_default()))
+    if is_canonical { Some((integer, fraction.unwrap_or_default())) } else { None }
 }
 
 fn cast_int(json: &str, kind: JsonKind, raw: &str) -> Result<Option<String>, String> {
     if split_canonical(raw).is_some_and(|(integer, fraction)| fraction.is_empty() && integer.len() < 19) {
-        return Ok((raw != json).then(|| raw.to_owned()));
+        return Ok(if raw == json { None } else { Some(raw.to_owned()) });
     }
     let not_an_integer = || format!("`{}` is not a whole number", abbreviate(raw));
     if kind == JsonKind::Bool {
@@ -63,7 +63,7 @@ fn cast_int(json: &str, kind: JsonKind, raw: &str) -> Result<Option<String>, Str
         None => return Err(not_an_integer()),
     };
     let converted_json = number.to_string();
-    Ok((converted_json != json).then_some(converted_json))
+    Ok(if converted_json == json { None } else { Some(converted_json) })
 }
 
 fn cast_decimal(
@@ -77,9 +77,9 @@ fn cast_decimal(
             fraction.len() == usize::from(scale) && integer.len() <= usize::from(precision - scale)
         })
     {
-        return Ok((raw != json).then(|| raw.to_owned()));
+        return Ok(if raw == json { None } else { Some(raw.to_owned()) });
     }
-    let number = (kind != JsonKind::Bool).then(|| Decimal::parse(raw)).flatten();
+    let number = if kind == JsonKind::Bool { None } else { Decimal::parse(raw) };
     let mut number = number.ok_or_else(|| format!("`{}` is not a number", abbreviate(raw)))?;
     if let Some((precision, scale)) = digits {
         let max_integer_digits = usize::from(precision - scale);
@@ -94,7 +94,7 @@ fn cast_decimal(
             .ok_or_else(|| format!("`{}` has more than {scale} digits after the point", abbreviate(raw)))?;
     }
     let converted_json = number.to_string();
-    Ok((converted_json != json).then_some(converted_json))
+    Ok(if converted_json == json { None } else { Some(converted_json) })
 }
 
 fn cast_bool(kind: JsonKind, raw: &str) -> Result<Option<String>, String> {
@@ -134,7 +134,9 @@ fn parse_with_format(format: &str, raw: &str) -> Option<DateTime> {
     let parsed_time =
         strtime::parse(format, raw).or_else(|_| strtime::parse(format.replace("%z", "%:z"), raw));
     let parsed_time = parsed_time.ok()?;
-    if let Some(time) = parsed_time.to_timestamp().ok().filter(|_| format.contains("%s")) {
+    if let Some(time) = parsed_time.to_timestamp().ok()
+        && format.contains("%s")
+    {
         return convert_to_utc(Offset::UTC.to_datetime(time), None);
     }
     let date = parsed_time.to_date().ok()?;

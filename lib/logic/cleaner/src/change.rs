@@ -128,13 +128,14 @@ impl Change {
             }
             row.ok()
         });
-        if let Some(after) = after.as_mut().filter(|_| format.is_native) {
+        if format.is_native
+            && let Some(after) = after.as_mut()
+        {
             let unchanged_columns =
                 envelope.field("unchanged").and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
-            unchanged_columns
-                .iter()
-                .flatten()
-                .for_each(|name| after.set_field(name, UNAVAILABLE_VALUE.to_owned()));
+            for name in unchanged_columns.iter().flatten() {
+                after.set_field(name, UNAVAILABLE_VALUE.to_owned());
+            }
         }
         let json_nulls = if format.is_native { JsonNulls::read(envelope) } else { JsonNulls::default() };
         Some(Self { format, layers, before, after, markers: Markers::default(), json_nulls, parse_error })
@@ -174,7 +175,9 @@ impl Change {
         self.markers.mark_deleted();
         let after = self.after.take();
         self.before = self.before.take().or(after);
-        self.before.iter_mut().for_each(|row| row.fields.retain(|field| !is_unavailable(&field.json)));
+        if let Some(row) = &mut self.before {
+            row.fields.retain(|field| !is_unavailable(&field.json));
+        }
     }
 
     /// Writes the `before` and `after` rows back into the change record.

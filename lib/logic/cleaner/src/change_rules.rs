@@ -56,7 +56,9 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
     let unavailable_columns = row.fields.iter().filter(|field| is_unavailable(&field.json));
     let unavailable_columns: Vec<String> = unavailable_columns.map(|field| field.name.to_string()).collect();
     let uses_unavailable_value = step.paths.iter().any(|path| has_unavailable_value(row, path));
-    if let Some(schema) = step.schema.as_ref().filter(|_| !unavailable_columns.is_empty()) {
+    if !unavailable_columns.is_empty()
+        && let Some(schema) = &step.schema
+    {
         return schema.validate(row.json().as_bytes(), &unavailable_columns).map(|()| Verdict::Passed);
     }
     if !uses_unavailable_value {
@@ -112,9 +114,9 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
                 return missing_value_error(target_path);
             }
             step.apply(row, now)?;
-            dependent_fields.iter().for_each(|target_path| {
+            for target_path in &dependent_fields {
                 row.set_field(target_path.top_level_name(), UNAVAILABLE_VALUE.to_owned());
-            });
+            }
         }
         Rule::Jq(_) => {
             let Some(expression) = &step.expression else { return Ok(Verdict::Passed) };
@@ -126,7 +128,9 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
             let unavailable_columns: Vec<_> = unavailable_columns.iter().map(String::as_str).collect();
             let (independent_row, dependent_fields) = expression.apply_partial(row, &unavailable_columns)?;
             *row = independent_row;
-            dependent_fields.iter().for_each(|name| row.set_field(name, UNAVAILABLE_VALUE.to_owned()));
+            for name in &dependent_fields {
+                row.set_field(name, UNAVAILABLE_VALUE.to_owned());
+            }
         }
         _ => {}
     }
@@ -158,7 +162,9 @@ pub(crate) fn apply_to_partial(
         .all(|path| row.field(path.top_level_name()).is_some_and(|json| !is_unavailable(json)));
     match &step.rule {
         Rule::Format(templates) if !has_all_fields => {
-            templates.keys().try_for_each(|new| row.take(new).map(drop))?;
+            for new in templates.keys() {
+                row.take(new).map(drop)?;
+            }
         }
         Rule::Keep(_) | Rule::Drop(_) | Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
             step.apply(row, now)?;
@@ -172,7 +178,9 @@ pub(crate) fn apply_to_partial(
         // A value that cannot be masked or hashed is removed.
         Rule::Mask(_) | Rule::Hash(_) if has_all_fields => {
             let has_failed = step.apply(row, now).is_err();
-            step.paths.iter().filter(|_| has_failed).try_for_each(|path| row.take(path).map(drop))?;
+            for path in step.paths.iter().filter(|_| has_failed) {
+                row.take(path).map(drop)?;
+            }
         }
         Rule::Jq(_) => {
             let Some(expression) = &step.expression else { return Ok(()) };

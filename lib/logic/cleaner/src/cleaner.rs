@@ -269,7 +269,9 @@ impl Cleaner {
         };
         if let Some(after) = &change.after {
             let guards = self.steps.iter_mut().filter_map(|step| step.guard.as_mut());
-            guards.for_each(|guard| guard.inspect_rejected(record, after));
+            for guard in guards {
+                guard.inspect_rejected(record, after);
+            }
         }
         let hidden_paths = self.hidden_fields.paths();
         let is_reachable = |row: &Row| {
@@ -299,7 +301,9 @@ impl Cleaner {
             return;
         }
         let guards = self.steps.iter_mut().filter_map(|step| step.guard.as_mut());
-        guards.for_each(|guard| guard.set_source_columns(columns));
+        for guard in guards {
+            guard.set_source_columns(columns);
+        }
         self.key_layout.declared_key = columns.key.iter().map(|name| vec![name.clone()]).collect();
     }
 
@@ -385,8 +389,11 @@ impl Cleaner {
         if !is_beyond_rules {
             self.is_plain_stream = change.is_none();
         }
-        change.iter().for_each(|change| self.known_columns.record_names(change));
-        let message = outer.as_deref().map_or_else(|| record.is_message().then_some(&*record), Some);
+        if let Some(change) = &change {
+            self.known_columns.record_names(change);
+        }
+        let message =
+            outer.as_deref().map_or_else(|| if record.is_message() { Some(&*record) } else { None }, Some);
         let has_row_key = change.as_ref().is_some_and(|change| self.may_hide_row_key(change));
         let mut parts = if message.is_some() && self.changes_values() || has_row_key {
             MessageParts::find(&mut self.key_layout, &self.steps, message, record, change.as_ref())
@@ -395,14 +402,18 @@ impl Cleaner {
         };
         let verdict = self.apply_steps(record, change, &mut parts, outer.is_some());
         if verdict == Ok(Verdict::Passed) {
-            parts.parts.iter_mut().for_each(|part| part.rewrite_schema(&mut self.key_schema));
+            for part in &mut parts.parts {
+                part.rewrite_schema(&mut self.key_schema);
+            }
             match outer {
                 Some(message) => parts.write_back(message),
                 None if record.is_message() => parts.write_back(record),
                 None => {}
             }
         }
-        self.steps.iter_mut().for_each(|step| step.finish_record(verdict == Ok(Verdict::Passed)));
+        for step in &mut self.steps {
+            step.finish_record(verdict == Ok(Verdict::Passed));
+        }
         verdict
     }
 
@@ -414,7 +425,8 @@ impl Cleaner {
         parts: &mut MessageParts,
         is_value: bool,
     ) -> Result<Verdict, Violation> {
-        let (now, is_tombstone) = (self.now, record.is_tombstone());
+        let now = self.now;
+        let is_tombstone = record.is_tombstone();
         let schema = if is_tombstone { &mut self.key_schema } else { &mut self.value_schema };
         let key_schema = parts.parts.iter().find_map(MessagePart::schema);
         schema.load(if is_tombstone {
@@ -423,7 +435,8 @@ impl Cleaner {
             change.as_ref().and_then(|change| change.schema(record))
         });
         for index in 0..self.steps.len() {
-            let (step, mirror) = (&mut self.steps[index], self.mirror_steps[index].as_mut());
+            let step = &mut self.steps[index];
+            let mirror = self.mirror_steps[index].as_mut();
             let rule = Some(step.rule.name());
             let named = |violation| Violation { rule, ..violation };
             let decimals = [index, index + 1].map(|index| schema.decimals_before(index));
@@ -432,7 +445,7 @@ impl Cleaner {
                 .is_some_and(|change| !self.known_columns.is_for_envelope(step, record, change));
             if is_value && is_tombstone {
                 parts.apply(step, &[], decimals, now).map_err(named)?;
-            } else if let Some(change) = change.as_mut().filter(|_| is_for_row) {
+            } else if is_for_row && let Some(change) = change.as_mut() {
                 let decoded = decimals::decode(step, change.rows(), decimals[0]);
                 if change_rules::apply(step, change, now).map_err(named)? == Verdict::Filtered {
                     return Ok(Verdict::Filtered);
@@ -453,10 +466,12 @@ impl Cleaner {
                     parts.apply(step, &[], [&[], &[]], now).map_err(named)?;
                 }
                 // A rule may copy the key into the row, so it must see the cleaned one.
-                let written = sees_parts.then(|| {
+                let written = if sees_parts {
                     parts.write_back(record);
-                    key_and_headers(record)
-                });
+                    Some(key_and_headers(record))
+                } else {
+                    None
+                };
                 self.has_used_envelope |= change.is_some();
                 if apply_to_record(step, mirror, record, &mut change, now).map_err(named)?
                     == Verdict::Filtered
@@ -502,8 +517,11 @@ fn apply_to_record(
         change_rules::apply_to_before(mirror, &mut unwrapped_change, now)?;
     }
     let format = unwrapped_change.format;
-    let kept_markers =
-        (format.is_flattened && matches!(step.rule, Rule::Keep(_))).then(|| unwrapped_change.markers.clone());
+    let kept_markers = if format.is_flattened && matches!(step.rule, Rule::Keep(_)) {
+        Some(unwrapped_change.markers.clone())
+    } else {
+        None
+    };
     let json_nulls = unwrapped_change.json_nulls.clone();
     unwrapped_change.write_back(record);
     step.inspect(
@@ -513,7 +531,9 @@ fn apply_to_record(
     let verdict = step.apply(record, now)?;
     if let Some(markers) = kept_markers {
         *change = Change::unwrap_envelope(record, format);
-        change.iter_mut().for_each(|change| change.markers = markers.clone());
+        for change in change.iter_mut() {
+            change.markers = markers.clone();
+        }
         return Ok(verdict);
     }
     let previous_format = Some(format).filter(|format| !format.is_tombstone() && !format.is_flattened);

@@ -38,7 +38,9 @@ impl<'a> ColumnTrace<'a> {
         let columns =
             table.names().map(|name| Column { name, origin: Some(name), treatment: None }).collect();
         let mut trace = Self { table, columns, unmatched: Vec::new(), has_jq: false };
-        rules.iter().for_each(|rule| trace.apply(rule));
+        for rule in rules {
+            trace.apply(rule);
+        }
         trace
     }
 
@@ -106,7 +108,7 @@ impl<'a> ColumnTrace<'a> {
             .into_iter()
             .chain([("left out", left_out.collect())])
             .filter(|(_, names)| !names.is_empty());
-        let jq = self.has_jq.then(|| "what `jq` changes is not shown".to_owned());
+        let jq = if self.has_jq { Some("what `jq` changes is not shown".to_owned()) } else { None };
         groups
             .map(|(label, names)| format!("{label}: {}", names.join(", ")))
             .chain(jq)
@@ -138,9 +140,12 @@ impl<'a> ColumnTrace<'a> {
     /// Returns the column that a path is or leads into, and whether it is the whole column. `None` for a field of the
     /// change record itself.
     fn column_of(&self, path: &'a FieldPath) -> Option<(&'a str, bool)> {
-        let (name, nested) = (path.top_level_name(), path.nested_names());
+        let name = path.top_level_name();
+        let nested = path.nested_names();
+        if self.find(name).is_some() {
+            return Some((name, nested.is_empty()));
+        }
         match name {
-            _ if self.find(name).is_some() => Some((name, nested.is_empty())),
             "after" => Some((nested.first()?, nested.len() == 1)),
             "record" | "op" | "before" | "unchanged" | "json_nulls" | "src" => None,
             _ => Some((name, nested.is_empty())),
@@ -199,11 +204,13 @@ impl<'a> ColumnTrace<'a> {
                 let moved = |(from, to)| {
                     let (name, is_whole) = self.column_of(from)?;
                     let column = self.find(name)?;
-                    Some((to, Column { origin: column.origin.filter(|_| is_whole), ..*column }))
+                    Some((to, Column { origin: if is_whole { column.origin } else { None }, ..*column }))
                 };
                 let moved: Vec<_> = pairs.filter_map(moved).collect();
                 self.columns.retain(|column| is_copy || reach(column) != Some(true));
-                moved.into_iter().for_each(|(to, column)| self.set(to, Some(column)));
+                for (to, column) in moved {
+                    self.set(to, Some(column));
+                }
             }
             Rule::Format(templates) => templates.keys().for_each(|path| self.set(path, None)),
             Rule::Default(values) => {

@@ -213,7 +213,9 @@ fn apply_rule(rule: &Rule, table: &mut SourceColumns) {
         Rule::Rename(pairs) => {
             let before = table.clone();
             table.columns.retain(|(name, _)| !pairs.keys().any(|from| is_column(from, name)));
-            pairs.iter().for_each(|(from, to)| copy_column(&before, from, table, to));
+            for (from, to) in pairs {
+                copy_column(&before, from, table, to);
+            }
             for name in &mut table.key {
                 if let Some((_, to)) = pairs.iter().find(|(from, _)| is_column(from, name)) {
                     to.top_level_name().clone_into(name);
@@ -221,11 +223,15 @@ fn apply_rule(rule: &Rule, table: &mut SourceColumns) {
             }
         }
         Rule::Copy(pairs) => {
-            pairs.iter().for_each(|(to, from)| copy_column(&table.clone(), from, table, to));
+            for (to, from) in pairs {
+                copy_column(&table.clone(), from, table, to);
+            }
         }
         Rule::Format(templates) => templates.keys().for_each(|path| set_type(table, path, "string")),
         Rule::Mask(_) | Rule::Hash(_) => {
-            rule.fields().into_iter().for_each(|path| set_type(table, path, "string"));
+            for path in rule.fields() {
+                set_type(table, path, "string");
+            }
         }
         Rule::Cast(casts) => casts.iter().for_each(|(path, cast)| set_type(table, path, &cast_type(cast))),
         Rule::Default(values) => {

@@ -47,10 +47,12 @@ impl SchemaRewriter {
         self.decimals = vec![decimal_columns(&mut schema)];
         for edit in &self.edits {
             let is_key = !has_row_images(&schema);
-            column_lists(&mut schema).into_iter().for_each(|columns| edit.apply(columns, is_key));
+            for columns in column_lists(&mut schema) {
+                edit.apply(columns, is_key);
+            }
             self.decimals.push(decimal_columns(&mut schema));
         }
-        self.rewritten = (schema != original).then(|| schema.to_string());
+        self.rewritten = if schema == original { None } else { Some(schema.to_string()) };
     }
 
     /// Returns the schemas of the columns that are decimals before the step with this index.
@@ -134,7 +136,10 @@ fn column_name(path: &FieldPath) -> Option<String> {
 }
 
 fn whole_column(path: &FieldPath) -> Option<String> {
-    path.nested_names().is_empty().then(|| path.top_level_name().to_owned())
+    if !path.nested_names().is_empty() {
+        return None;
+    }
+    Some(path.top_level_name().to_owned())
 }
 
 /// Returns the type that a cast gives. Kafka Connect has none for a decimal without a scale.

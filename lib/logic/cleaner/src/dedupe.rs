@@ -107,7 +107,7 @@ impl DedupeState {
             },
         };
 
-        self.pending_key = is_new.then_some((key, time));
+        self.pending_key = if is_new { Some((key, time)) } else { None };
         is_new
     }
 

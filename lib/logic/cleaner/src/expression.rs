@@ -40,10 +40,13 @@ impl JqExpression {
         row: &Row,
         unknown: &[&str],
     ) -> Result<(Row<'static>, Vec<String>), Violation> {
-        let (mut probe_results, mut row_json) = (Vec::new(), Vec::new());
+        let mut probe_results = Vec::new();
+        let mut row_json = Vec::new();
         for probe in if unknown.is_empty() { &PROBE_VALUES[..1] } else { &PROBE_VALUES[..] } {
             let mut probe_row = row.clone();
-            unknown.iter().for_each(|name| probe_row.set_field(name, (*probe).to_owned()));
+            for name in unknown {
+                probe_row.set_field(name, (*probe).to_owned());
+            }
             row_json.clear();
             probe_row.write(&mut row_json);
             if let Ok(Some(result)) = self.non_filtering.apply(&row_json) {
@@ -63,7 +66,9 @@ impl JqExpression {
                 dependent_fields.push(field.name.to_string());
             }
         }
-        dependent_fields.iter().for_each(|name| independent_row.remove(name));
+        for name in &dependent_fields {
+            independent_row.remove(name);
+        }
         Ok((independent_row, dependent_fields))
     }
 }
@@ -74,7 +79,8 @@ fn is_identifier_char(c: char) -> bool {
 
 /// Returns the characters outside of strings, brackets and `if … end`, with their positions.
 fn top_level_chars(text: &str) -> Vec<(usize, char)> {
-    let (mut positions, mut open_delimiters) = (Vec::new(), Vec::new());
+    let mut positions = Vec::new();
+    let mut open_delimiters = Vec::new();
     let mut chars = text.char_indices();
     while let Some((index, c)) = chars.next() {
         if open_delimiters.last() == Some(&'"') {
@@ -107,7 +113,8 @@ fn split_stages(text: &str) -> Vec<&str> {
     if outer_chars.iter().any(|(_, c)| matches!(c, ';' | '#')) {
         return vec![text];
     }
-    let (mut stages, mut start) = (Vec::new(), 0);
+    let mut stages = Vec::new();
+    let mut start = 0;
     for (index, _) in
         outer_chars.into_iter().filter(|(index, c)| *c == '|' && !text[*index..].starts_with("|="))
     {
@@ -151,7 +158,7 @@ pub(crate) fn field_changes(text: &str) -> Option<FieldChanges> {
         if let Some(target) = assignment_target(stage) {
             changes.assigned.push(parse_plain_path(target)?);
         } else {
-            let arguments = stage.strip_prefix("del(")?.strip_suffix(')')?;
+            let arguments = stage.strip_circumfix("del(", ')')?;
             for argument in arguments.split(',') {
                 changes.deleted.push(parse_plain_path(argument.trim())?);
             }
@@ -177,7 +184,7 @@ fn assignment_target(stage: &str) -> Option<&str> {
 
     let is_field = target.len() > 1 && target.starts_with('.');
     let is_assignment = operator.starts_with('=') && !operator.starts_with("==");
-    (is_field && is_assignment).then_some(target)
+    if is_field && is_assignment { Some(target) } else { None }
 }
 
 fn is_select(stage: &str) -> bool {
@@ -207,8 +214,8 @@ fn find_read_paths(text: &str) -> Vec<FieldPath> {
             continue;
         }
         let end = remaining_text.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(remaining_text.len());
-        let (path, following_text) =
-            (remaining_text[..end].trim_end_matches('.'), remaining_text[end..].trim_start());
+        let path = remaining_text[..end].trim_end_matches('.');
+        let following_text = remaining_text[end..].trim_start();
         let before_dot = [".", ".\"", ".[\""].iter().find_map(|opening| preceding_text.strip_suffix(opening));
         let is_assigned =
             !path.contains('.') && following_text.starts_with('=') && !following_text.starts_with("==");

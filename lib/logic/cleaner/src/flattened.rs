@@ -17,7 +17,7 @@ pub(crate) fn detect(record: &Row) -> Option<(Op, &'static [&'static str])> {
     let value = if record.is_message() { Some(nested_row(record, "value")?) } else { None };
     let outer = value.as_ref().unwrap_or(record);
     let is_wrapper = outer.fields.len() == 2 && outer.field("schema").is_some();
-    let payload = is_wrapper.then(|| nested_row(outer, "payload")).flatten();
+    let payload = if is_wrapper { nested_row(outer, "payload") } else { None };
     let path: &[&str] = match (&value, &payload) {
         (None, None) => &[],
         (None, Some(_)) => &["payload"],
@@ -41,7 +41,13 @@ fn parse_op(row: &Row) -> Option<Op> {
         (Some("true"), _) | (_, Some("d")) => Some(Op::Delete),
         (_, Some("c" | "r")) => Some(Op::Insert),
         (Some("false"), _) | (_, Some("u")) => Some(Op::Update),
-        _ => row.fields.iter().any(|field| is_unavailable(&field.json)).then_some(Op::Insert),
+        _ => {
+            if row.fields.iter().any(|field| is_unavailable(&field.json)) {
+                Some(Op::Insert)
+            } else {
+                None
+            }
+        }
     }
 }
 

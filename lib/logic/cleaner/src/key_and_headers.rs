@@ -61,7 +61,8 @@ impl PartFinder<'_> {
     /// Returns the key and the headers of a message.
     pub(crate) fn find_all(mut self, message: &Row) -> Vec<MessagePart> {
         let topic = message.field("topic").unwrap_or_default();
-        let (key_id, has_rows) = (format!("{topic} key"), !self.rows.is_empty());
+        let key_id = format!("{topic} key");
+        let has_rows = !self.rows.is_empty();
         let text_key =
             message.field("key").filter(|json| json_kind(json) == JsonKind::Text).and_then(unquote);
         let key = text_key
@@ -77,7 +78,10 @@ impl PartFinder<'_> {
         for (index, header) in headers(message).iter().enumerate() {
             let name = header[0].as_str().unwrap_or_default();
             let bytes = header[1].as_str().map(Vec::from).or_else(|| decode(header[1]["b64"].as_str()?));
-            let Some(bytes) = bytes.filter(|_| !name.starts_with(OWN_HEADER_PREFIX)) else { continue };
+            if name.starts_with(OWN_HEADER_PREFIX) {
+                continue;
+            }
+            let Some(bytes) = bytes else { continue };
             parts.push(if KEY_HEADERS.contains(&name) {
                 self.split(Place::Header(index), &key_id, &bytes, None, false)
             } else {
@@ -133,15 +137,20 @@ impl PartFinder<'_> {
             }
         };
         let declared = |index: usize, count: usize| {
-            declared.get(index).filter(|_| declared.len() == count).map(Vec::as_slice)
+            if declared.len() == count { declared.get(index).map(Vec::as_slice) } else { None }
         };
-        let (mut values, mut is_unknown) = (Vec::new(), false);
-        let shape = if let Some((wrapper, columns)) = parse_object(&text).filter(|_| header.is_none()) {
+        let mut values = Vec::new();
+        let mut is_unknown = false;
+        let shape = if let Some((wrapper, columns)) = parse_object(&text)
+            && header.is_none()
+        {
             values.extend(
                 columns.fields.iter().map(|field| self.field_value(id, &field.name, &field.json, is_of_rows)),
             );
             Shape::Object { wrapper }
-        } else if let Some(items) = parse_list(&text).filter(|_| header.is_none()) {
+        } else if let Some(items) = parse_list(&text)
+            && header.is_none()
+        {
             for (index, item) in items.iter().enumerate() {
                 let text = &unquote(item).unwrap_or_default();
                 let slot = Slot {
@@ -282,7 +291,10 @@ impl MessagePart {
                 for (name, json) in self.values.iter().filter_map(RepeatedValue::cleaned) {
                     columns.set_field(name, json.to_owned());
                 }
-                let json = (!columns.fields.is_empty()).then(|| columns.json())?;
+                if columns.fields.is_empty() {
+                    return None;
+                }
+                let json = columns.json();
                 let Some(mut wrapper) = wrapper.clone() else { return Some(json) };
                 wrapper.set_field("payload", json);
                 Some(wrapper.json())
@@ -294,10 +306,10 @@ impl MessagePart {
             Shape::Text => {
                 let mut changed = self.values.iter().filter(|value| value.has_changed());
                 changed.try_fold(self.original_text.clone(), |text, value| {
-                    let (old, new) =
-                        (unquote(&value.original)?, value.cleaned().and_then(|(_, json)| unquote(json)));
+                    let old = unquote(&value.original)?;
+                    let new = value.cleaned().and_then(|(_, json)| unquote(json));
                     let is_lost = value.is_guess || new.is_none() && old == text;
-                    (!is_lost).then(|| text.replace(&*old, &new.unwrap_or_default()))
+                    if is_lost { None } else { Some(text.replace(&*old, &new.unwrap_or_default())) }
                 })
             }
             Shape::Binary => None,

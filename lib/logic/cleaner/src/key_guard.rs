@@ -57,7 +57,8 @@ impl KeyGuard {
         is_change: bool,
     ) -> Result<Verdict, Violation> {
         self.verify_jq(parts, record);
-        let (is_tombstone, is_key_only) = (parts.is_tombstone(), parts.is_key_only);
+        let is_tombstone = parts.is_tombstone();
+        let is_key_only = parts.is_key_only;
         let Some(key) =
             parts.parts.iter_mut().find(|part| part.is_key() && (is_change || part.is_in_message()))
         else {
@@ -129,17 +130,19 @@ impl KeyGuard {
         if let Some(value) =
             needed().find(|value| key.is_binary() && value.has_changed() || value.cleaned().is_none())
         {
-            let (problem, fix) = (
-                format!("the rules remove {} from the key", value.name),
-                if key.is_binary() { "write keys as text" } else { USE_HASH },
-            );
+            let problem = format!("the rules remove {} from the key", value.name);
+            let fix = if key.is_binary() { "write keys as text" } else { USE_HASH };
             self.warning
                 .get_or_insert_with(|| (format!("{problem}, so deletes cannot reach their rows"), fix));
             if !is_change {
                 // The rest of a composite key would stand for several rows.
                 key.remove();
             }
-            return is_key_only.then(|| format!("{problem}, so this delete cannot reach its row; {fix}"));
+            return if is_key_only {
+                Some(format!("{problem}, so this delete cannot reach its row; {fix}"))
+            } else {
+                None
+            };
         }
         let is_masked = |value: &&RepeatedValue| {
             value.has_changed() && value.cleaned().is_some_and(|(_, json)| json.starts_with("\"*"))

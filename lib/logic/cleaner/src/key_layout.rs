@@ -127,7 +127,8 @@ pub(crate) fn find_sources(slot: &Slot, leaves: &[Leaf]) -> Vec<Source> {
         let may_match =
             value.len() == text.len() || slot.may_have_affixes && value.len() >= MIN_SUBSTRING_BYTES;
         let start = if may_match && !value.is_empty() { text.find(&value)? } else { return None };
-        let (prefix, suffix) = (&slot.text[..start], &slot.text[start + value.len()..]);
+        let prefix = &slot.text[..start];
+        let suffix = &slot.text[start + value.len()..];
         Some(Source { names: leaf.names.clone(), prefix: prefix.to_owned(), suffix: suffix.to_owned() })
     };
     let mut sources: Vec<_> = leaves.iter().filter_map(locate).collect();

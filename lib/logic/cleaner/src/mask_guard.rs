@@ -117,7 +117,9 @@ impl MaskGuard {
                 };
                 is_same && !self.is_hidden(&field.name)
             };
-            if let Some(field) = row.fields.iter().find(is_variant).filter(|_| !self.path.is_rare()) {
+            if !self.path.is_rare()
+                && let Some(field) = row.fields.iter().find(is_variant)
+            {
                 self.suggested_name = Some(field.name.to_string());
                 return Err(format!("this row spells it {}", field.name));
             }
@@ -213,8 +215,8 @@ fn find_similar_field(row: &Row, path: &FieldPath) -> Option<String> {
 }
 
 fn names_overlap(first: &str, second: &str) -> bool {
-    let (first, second): (String, String) =
-        (normalize_name(first).collect(), normalize_name(second).collect());
+    let first: String = normalize_name(first).collect();
+    let second: String = normalize_name(second).collect();
     first.len().min(second.len()) >= 4
         && first != second
         && (first.contains(&second) || second.contains(&first))

@@ -51,15 +51,16 @@ impl MessageParts {
         record: &Row,
         change: Option<&Change>,
     ) -> Self {
-        let (plain_row, is_tombstone) =
-            (change.is_none().then(|| plain_row(record)).flatten(), record.is_tombstone());
-        let (row_path, rows): (_, Vec<&Row>) = match (change, &plain_row) {
-            _ if is_tombstone => {
-                (layout.row_path.clone().unwrap_or_else(|| guess_row_path(steps)), Vec::new())
+        let plain_row = if change.is_none() { plain_row(record) } else { None };
+        let is_tombstone = record.is_tombstone();
+        let (row_path, rows): (_, Vec<&Row>) = if is_tombstone {
+            (layout.row_path.clone().unwrap_or_else(|| guess_row_path(steps)), Vec::new())
+        } else {
+            match (change, &plain_row) {
+                (Some(change), _) => (change.row_path(), change.after.iter().chain(&change.before).collect()),
+                (None, Some((path, row))) => (path.clone(), vec![row]),
+                (None, None) => (Vec::new(), vec![record]),
             }
-            (Some(change), _) => (change.row_path(), change.after.iter().chain(&change.before).collect()),
-            (None, Some((path, row))) => (path.clone(), vec![row]),
-            (None, None) => (Vec::new(), vec![record]),
         };
         if !rows.is_empty() {
             layout.row_path = Some(row_path.clone());
@@ -75,7 +76,7 @@ impl MessageParts {
         let is_delete = change.is_some_and(|change| change.format.op == Op::Delete);
         let is_key_only = is_tombstone
             || is_delete && parts.iter().any(|part| part.is_key() && value_count <= part.values.len());
-        Self { parts, tombstone_depth: is_tombstone.then_some(row_path.len()), is_key_only }
+        Self { parts, tombstone_depth: if is_tombstone { Some(row_path.len()) } else { None }, is_key_only }
     }
 
     pub(crate) fn is_tombstone(&self) -> bool {
@@ -108,7 +109,13 @@ impl MessageParts {
                 Some(0)
             }
             Some(max) => Some(wrapper_depth(names).min(max).min(names.len() - 1)),
-            None => (names.starts_with(row_path) && names.len() > row_path.len()).then_some(row_path.len()),
+            None => {
+                if names.starts_with(row_path) && names.len() > row_path.len() {
+                    Some(row_path.len())
+                } else {
+                    None
+                }
+            }
         };
         let clean = |step: &mut Step, row: &mut Row<'static>| {
             let decoded = decimals::decode(step, [&mut *row], decimals[0]);
@@ -118,19 +125,31 @@ impl MessageParts {
         // Any change removes a binary part, which is too much for one that hides nothing.
         let may_remove = step.may_hide() || matches!(step.rule, Rule::Rename(_));
         let parts = self.parts.iter_mut().filter(|part| may_remove || !part.is_binary());
-        parts.flat_map(|part| &mut part.values).try_for_each(|value| value.apply(step, depth, clean))
+        for value in parts.flat_map(|part| &mut part.values) {
+            value.apply(step, depth, clean)?;
+        }
+        Ok(())
     }
 
     /// Writes the cleaned key and headers into their message.
     pub(crate) fn write_back(&mut self, message: &mut Row) {
-        self.parts.iter_mut().for_each(|part| part.write(part.cleaned_text(), message));
+        for part in &mut self.parts {
+            part.write(part.cleaned_text(), message);
+        }
     }
 }
 
 /// Returns the row in the value of a message or in the wrapper of Kafka Connect, with its path.
 fn plain_row(record: &Row) -> Option<(Vec<String>, Row<'static>)> {
     let is_wrapper = record.fields.len() == 2 && record.field("schema").is_some();
-    let name = if record.is_message() { "value" } else { is_wrapper.then_some("payload")? };
+    let name = if record.is_message() {
+        "value"
+    } else {
+        if !is_wrapper {
+            return None;
+        }
+        "payload"
+    };
     let row = Row::parse(record.field(name)?.as_bytes()).ok()?.into_owned();
     let (path, row) = plain_row(&row).unwrap_or((Vec::new(), row));
     Some(([vec![name.to_owned()], path].concat(), row))

@@ -102,7 +102,7 @@ pub(crate) fn retain(json: &str, paths: &[&[String]]) -> Option<String> {
         }
     }
     out.push('}');
-    (out.len() > 2).then_some(out)
+    if out.len() > 2 { Some(out) } else { None }
 }
 
 /// The byte ranges of one member of a JSON object.
@@ -169,7 +169,8 @@ fn string_end(bytes: &[u8], pos: usize) -> usize {
 }
 
 fn value_end(bytes: &[u8], pos: usize) -> usize {
-    let (mut end, mut depth) = (pos, 0_usize);
+    let mut end = pos;
+    let mut depth = 0_usize;
     while let Some(byte) = bytes.get(end) {
         match byte {
             b'"' => {
@@ -283,7 +284,7 @@ mod tests {
                 fields.insert(name.clone(), value);
             }
         }
-        (!fields.is_empty()).then_some(Value::Object(fields))
+        if fields.is_empty() { None } else { Some(Value::Object(fields)) }
     }
 
     #[test]

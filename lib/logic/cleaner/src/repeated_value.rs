@@ -106,7 +106,8 @@ impl RepeatedValue {
                 Err(_) if matches!(step.rule, Rule::Jq(_)) => self.is_unverified = true,
                 result => result?,
             }
-            let (json, others) = (row.json(), leaves(&row));
+            let json = row.json();
+            let others = leaves(&row);
             let range = nested_json::find(&json, names).ok().flatten();
             let in_place = range.map(|range| Leaf { names: names.to_vec(), json: json[range].to_owned() });
             let moved = || others.iter().find(|leaf| leaf.json == column.json).cloned();

@@ -262,7 +262,7 @@ pub(crate) fn try_unquote(json: &str) -> Result<Cow<'_, str>, String> {
 /// Returns the contents of a JSON string, or any other JSON value unchanged. Returns `None` for an invalid
 /// escape.
 pub(crate) fn unquote(json: &str) -> Option<Cow<'_, str>> {
-    match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+    match json.strip_circumfix('"', '"') {
         Some(inner) if !inner.contains('\\') => Some(Cow::Borrowed(inner)),
         Some(_) => serde_json::from_str(json).ok().map(Cow::Owned),
         None => Some(Cow::Borrowed(json)),

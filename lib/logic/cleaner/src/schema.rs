@@ -57,10 +57,14 @@ impl Schema {
         let Some(error) = self.validator.iter_errors(&row).find(is_known) else { return Ok(()) };
         let path = error.instance_path().to_string();
         let violation = Violation::in_row(truncate_message(&error.masked().to_string()));
-        let field = (!path.is_empty()).then(|| match path.parse::<FieldPath>() {
-            Ok(path) => path.to_string(),
-            Err(_) => abbreviate(&path).into_owned(),
-        });
+        let field = if path.is_empty() {
+            None
+        } else {
+            Some(match path.parse::<FieldPath>() {
+                Ok(path) => path.to_string(),
+                Err(_) => abbreviate(&path).into_owned(),
+            })
+        };
         Err(Violation { field, ..violation })
     }
 }

@@ -152,7 +152,10 @@ impl Step {
 
     /// Lets the guard of a `mask`, `hash` or `drop` step look for its field in a row.
     pub(crate) fn inspect(&mut self, row: &Row, evidence: ColumnEvidence) -> Result<(), Violation> {
-        self.guard.as_mut().map_or(Ok(()), |guard| guard.inspect(row, evidence))
+        if let Some(guard) = &mut self.guard {
+            guard.inspect(row, evidence)?;
+        }
+        Ok(())
     }
 
     /// Finishes a record. The step remembers the record only if it was written to the output.
@@ -187,15 +190,17 @@ impl Step {
             Rule::Copy(names) => {
                 let copy = |(new, old)| Ok(row.get(old)?.map(|json| (new, json.to_owned())));
                 let copies: Vec<_> = names.iter().map(copy).collect::<Result<_, Violation>>()?;
-                copies.into_iter().flatten().try_for_each(|(new, json)| row.set(new, json.into()))?;
+                for (new, json) in copies.into_iter().flatten() {
+                    row.set(new, json.into())?;
+                }
             }
             Rule::Format(templates) => {
                 let formatted_fields =
                     templates.iter().map(|(new, template)| Ok((new, render_template(row, template)?)));
                 let formatted_fields: Vec<_> = formatted_fields.collect::<Result<_, Violation>>()?;
-                formatted_fields
-                    .into_iter()
-                    .try_for_each(|(new, text)| row.set(new, quoted(&text).into()))?;
+                for (new, text) in formatted_fields {
+                    row.set(new, quoted(&text).into())?;
+                }
             }
             Rule::Cast(casts) => update_fields(row, casts, cast::cast)?,
             Rule::Default(values) => {
@@ -291,7 +296,10 @@ fn update_fields<T>(
     settings: &BTreeMap<FieldPath, T>,
     change: impl Fn(&str, &T) -> Result<Option<String>, String>,
 ) -> Result<(), Violation> {
-    settings.iter().try_for_each(|(path, setting)| row.update(path, |json| change(json, setting)))
+    for (path, setting) in settings {
+        row.update(path, |json| change(json, setting))?;
+    }
+    Ok(())
 }
 
 /// Parses the time in a field. Returns `None` if the field is missing or null.
@@ -362,16 +370,17 @@ fn update_strings(
     paths: &[FieldPath],
     change: impl Fn(&str) -> Cow<str>,
 ) -> Result<(), Violation> {
-    paths.iter().try_for_each(|path| {
+    for path in paths {
         row.update(path, |json| {
             if json_kind(json) != JsonKind::Text {
                 return Ok(None);
             }
             let text = try_unquote(json)?;
             let changed_text = change(&text);
-            Ok((changed_text != text).then(|| quoted(&changed_text)))
-        })
-    })
+            Ok(if changed_text == text { None } else { Some(quoted(&changed_text)) })
+        })?;
+    }
+    Ok(())
 }
 
 /// Lowercases text. Does not allocate in the common case of ASCII that is already lowercase.

@@ -197,7 +197,13 @@ impl Accumulator {
         let mut result_json = String::new();
         let write_result = match self {
             Self::Count(count) => Some(write!(result_json, "{count}")),
-            Self::Sum(sum, count) => (*count > 0).then(|| write!(result_json, "{sum}")),
+            Self::Sum(sum, count) => {
+                if *count > 0 {
+                    Some(write!(result_json, "{sum}"))
+                } else {
+                    None
+                }
+            }
             Self::Min(number) | Self::Max(number) => number.map(|number| write!(result_json, "{number}")),
             Self::Average(sum, count) => sum.mean(*count).map(|mean| write!(result_json, "{mean}")),
             Self::First(value) | Self::Last(value) => {
@@ -214,7 +220,9 @@ impl Accumulator {
 
     pub(crate) fn save(&self, writer: &mut Writer) {
         let write_decimal = |writer: &mut Writer, number: Decimal| {
-            number.to_parts().iter().for_each(|part| writer.write_i128(*part));
+            for part in &number.to_parts() {
+                writer.write_i128(*part);
+            }
         };
         match self {
             Self::Count(count) => writer.write_u64(*count),
@@ -224,7 +232,9 @@ impl Accumulator {
             }
             Self::Min(number) | Self::Max(number) => {
                 writer.write_u8(u8::from(number.is_some()));
-                number.iter().for_each(|number| write_decimal(writer, *number));
+                if let Some(number) = number {
+                    write_decimal(writer, *number);
+                }
             }
             Self::First(value) | Self::Last(value) => {
                 writer.write_u8(u8::from(value.is_some()));

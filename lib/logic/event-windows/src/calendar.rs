@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn a_week_starts_on_the_configured_weekday() {
-        let (monday, sunday) = (4, 3);
+        let monday = 4;
+        let sunday = 3;
         assert_eq!(
             window_bounds("UTC", 7, monday, "2026-06-07T23:59:59Z"),
             ["2026-06-01T00:00:00Z", "2026-06-08T00:00:00Z"]

@@ -27,7 +27,10 @@ impl Fault for CheckpointError {
     }
 
     fn hint(&self) -> Option<String> {
-        matches!(self, Self::UnsupportedVersion(_)).then(|| "use the newer release".to_owned())
+        if !matches!(self, Self::UnsupportedVersion(_)) {
+            return None;
+        }
+        Some("use the newer release".to_owned())
     }
 }
 
@@ -47,8 +50,10 @@ pub fn seal_checkpoint(payload: &[u8]) -> Vec<u8> {
 pub fn open_checkpoint(sealed: &[u8]) -> Result<&[u8], CheckpointError> {
     let (header, payload) = sealed.split_at_checked(HEADER_BYTES).ok_or(CheckpointError::NotACheckpoint)?;
     let (magic, header) = header.split_at(CHECKPOINT_MAGIC.len());
+    if magic != CHECKPOINT_MAGIC {
+        return Err(CheckpointError::NotACheckpoint);
+    }
     match header {
-        _ if magic != CHECKPOINT_MAGIC => Err(CheckpointError::NotACheckpoint),
         [VERSION, checksum @ ..] if *checksum == Sha256::digest(payload)[..] => Ok(payload),
         [VERSION, ..] => Err(CheckpointError::ChecksumMismatch),
         [version, ..] => Err(CheckpointError::UnsupportedVersion(*version)),

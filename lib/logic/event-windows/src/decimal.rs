@@ -69,12 +69,14 @@ impl Decimal {
     /// Returns the same number with a fraction that is below one and has the sign of the integer part.
     #[must_use]
     pub(crate) fn normalized(self) -> Self {
-        let (mut integer, mut fraction) =
-            (self.integer.saturating_add(self.fraction / FRACTION_SCALE), self.fraction % FRACTION_SCALE);
+        let mut integer = self.integer.saturating_add(self.fraction / FRACTION_SCALE);
+        let mut fraction = self.fraction % FRACTION_SCALE;
         if integer > 0 && fraction < 0 {
-            (integer, fraction) = (integer - 1, fraction + FRACTION_SCALE);
+            integer -= 1;
+            fraction += FRACTION_SCALE;
         } else if integer < 0 && fraction > 0 {
-            (integer, fraction) = (integer + 1, fraction - FRACTION_SCALE);
+            integer += 1;
+            fraction -= FRACTION_SCALE;
         }
         Self { integer, fraction }
     }
@@ -141,7 +143,8 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
         });
     }
     let parse_digits = |start: usize| {
-        let (mut value, mut position) = (0_u64, start);
+        let mut value = 0_u64;
+        let mut position = start;
         while let Some(byte) = digits.get(position)
             && byte.is_ascii_digit()
         {
@@ -149,7 +152,7 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
             position += 1;
         }
         // More than 18 digits may have overflowed `value`.
-        (position > start && position - start <= 18).then_some((value, position))
+        if position > start && position - start <= 18 { Some((value, position)) } else { None }
     };
     let (integer, position) = parse_digits(0)?;
     let integer = i128::from(integer);
@@ -160,8 +163,10 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
         return None;
     }
     let (fraction, end) = parse_digits(position + 1)?;
-    (end == digits.len())
-        .then(|| Decimal { integer, fraction: i128::from(fraction) * FRACTION_SCALES[end - position - 1] })
+    if end != digits.len() {
+        return None;
+    }
+    Some(Decimal { integer, fraction: i128::from(fraction) * FRACTION_SCALES[end - position - 1] })
 }
 
 /// Parses four to eight bytes, as most amounts have, without a branch on the number of digits. Returns the integer and
@@ -182,8 +187,11 @@ fn parse_word(text: &[u8]) -> Option<(u64, u64)> {
         let groups = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
         (groups * 10_000 + (groups >> 32)) & 0xffff_ffff
     };
-    (point > 0 && (has_point || point == bits) && non_digits(fraction) == 0)
-        .then(|| (number(word << (64 - point)), number(fraction)))
+    if point > 0 && (has_point || point == bits) && non_digits(fraction) == 0 {
+        Some((number(word << (64 - point)), number(fraction)))
+    } else {
+        None
+    }
 }
 
 /// Formats as a JSON number without trailing zeros.

@@ -72,7 +72,8 @@ impl Deduplicator {
             return Err(RestoreError::PlanMismatch);
         }
         for _ in 0..reader.read_u64()? {
-            let (identity, time) = (reader.read_bytes()?.into(), reader.read_i64()?);
+            let identity = reader.read_bytes()?.into();
+            let time = reader.read_i64()?;
             deduplicator
                 .buckets
                 .entry(time.div_euclid(deduplicator.within_us))

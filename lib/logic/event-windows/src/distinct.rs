@@ -76,7 +76,9 @@ impl DistinctCounter {
             (_, Self::Digests(digests)) => digests.into_iter().for_each(|digest| self.insert(digest)),
             (Self::Hashes(hashes), Self::Hashes(others)) => hashes.extend(others),
             (Self::Sketch(sketch), Self::Hashes(hashes)) => {
-                hashes.into_iter().for_each(|hash| sketch.insert(hash));
+                for hash in hashes {
+                    sketch.insert(hash);
+                }
             }
             (Self::Sketch(sketch), Self::Sketch(other)) => sketch.merge(&other),
             (_, less_precise) => {
@@ -125,7 +127,9 @@ impl DistinctCounter {
             }
             Self::Hashes(hashes) => {
                 writer.write_length(hashes.len());
-                hashes.iter().for_each(|hash| writer.write_u64(*hash));
+                for hash in hashes {
+                    writer.write_u64(*hash);
+                }
             }
             Self::Sketch(sketch) => {
                 writer.write_u64(SKETCH_TAG);
@@ -208,7 +212,9 @@ mod tests {
         assert_eq!(counter.count(), 300);
         assert_eq!(chunks.iter().map(DistinctCounter::count).collect::<Vec<_>>(), [300, 300, 100]);
 
-        chunks.into_iter().for_each(|chunk| counter.merge(chunk));
+        for chunk in chunks {
+            counter.merge(chunk);
+        }
         assert_eq!(add_users(counter, 0..1000).count(), 1000);
     }
 

@@ -234,7 +234,7 @@ impl Engine {
     /// Returns the watermark in microseconds since the Unix epoch, or `None` before the first event.
     #[inline]
     pub fn watermark_us(&self) -> Option<i64> {
-        (self.watermark_us > i64::MIN).then_some(self.watermark_us)
+        if self.watermark_us > i64::MIN { Some(self.watermark_us) } else { None }
     }
 
     /// Returns lower bounds for the start and the end of every window that may still be emitted.
@@ -262,7 +262,7 @@ impl Engine {
     /// Returns a partition's latest event time, or `None` if the partition has had no event or is idle.
     pub fn latest_us(&self, partition: usize) -> Option<i64> {
         let progress = self.partitions.get(partition)?;
-        (!progress.is_idle && progress.latest_us > i64::MIN).then_some(progress.latest_us)
+        if !progress.is_idle && progress.latest_us > i64::MIN { Some(progress.latest_us) } else { None }
     }
 
     /// Advances a partition's latest event time without adding an event, as when another engine reads the
@@ -383,7 +383,9 @@ impl Engine {
         sink: &mut impl FnMut(&Row),
     ) -> Result<EventOutcome, RestoreError> {
         let mut reader = Reader(partial);
-        let (start_us, end_us, key) = (reader.read_i64()?, reader.read_i64()?, reader.read_bytes()?);
+        let start_us = reader.read_i64()?;
+        let end_us = reader.read_i64()?;
+        let key = reader.read_bytes()?;
         let accumulators = restore_accumulators(&self.plan, &mut reader)?;
         if !reader.0.is_empty() || start_us >= end_us {
             return Err(RestoreError::Corrupt);
@@ -452,7 +454,9 @@ impl Engine {
                     for (key, group) in &pane.groups {
                         writer.write_bytes(key);
                         writer.write_u64(group.emitted_rows);
-                        group.accumulators.iter().for_each(|state| state.save(&mut writer));
+                        for state in &group.accumulators {
+                            state.save(&mut writer);
+                        }
                     }
                 }
             }
@@ -482,10 +486,12 @@ impl Engine {
             WindowStore::Sessions(sessions) => sessions.restore(&engine.plan, &mut reader)?,
             WindowStore::Panes(panes) => {
                 for _ in 0..reader.read_u64()? {
-                    let (start, has_fired) = (reader.read_i64()?, reader.read_bool()?);
+                    let start = reader.read_i64()?;
+                    let has_fired = reader.read_bool()?;
                     let mut pane = Pane { has_fired, ..Pane::default() };
                     for _ in 0..reader.read_u64()? {
-                        let (key, emitted_rows) = (reader.read_bytes()?, reader.read_u64()?);
+                        let key = reader.read_bytes()?;
+                        let emitted_rows = reader.read_u64()?;
                         let accumulators = restore_accumulators(&engine.plan, &mut reader)?;
                         let group = Group { accumulators, emitted_rows };
                         engine.memory_bytes += group_bytes(&engine.plan, key) + group.set_bytes();
@@ -566,13 +572,16 @@ impl Engine {
 
     /// Emits the rows of the windows that the watermark has passed, and drops closed windows.
     fn fire(&mut self, sink: &mut impl FnMut(&Row)) {
-        let (watermark, lateness) = (self.watermark_us, self.plan.lateness_us);
-        let (emits_at_end, emits_at_close) = (self.plan.emits_at_end(), self.plan.emits_at_close());
+        let watermark = self.watermark_us;
+        let lateness = self.plan.lateness_us;
+        let emits_at_end = self.plan.emits_at_end();
+        let emits_at_close = self.plan.emits_at_close();
         match &mut self.store {
             WindowStore::Sessions(sessions) => sessions.fire(watermark, lateness, sink),
             WindowStore::Panes(panes) => {
                 while let Some(first) = panes.first_entry() {
-                    let (start, end) = (*first.key(), self.assigner.end(*first.key()));
+                    let start = *first.key();
+                    let end = self.assigner.end(*first.key());
                     if end.saturating_add(lateness) > watermark {
                         break;
                     }
@@ -669,7 +678,9 @@ fn encode_partial(start_us: i64, end_us: i64, key: &[u8], accumulators: &[Accumu
     writer.write_i64(start_us);
     writer.write_i64(end_us);
     writer.write_bytes(key);
-    accumulators.iter().for_each(|state| state.save(&mut writer));
+    for state in accumulators {
+        state.save(&mut writer);
+    }
     writer.0
 }
 
@@ -697,7 +708,9 @@ pub fn merge_partials(
     let mut merged_row: Option<(Row, Box<[Accumulator]>)> = None;
     for partial in partials {
         let mut reader = Reader(partial.as_ref());
-        let (start_us, end_us, key) = (reader.read_i64()?, reader.read_i64()?, reader.read_bytes()?);
+        let start_us = reader.read_i64()?;
+        let end_us = reader.read_i64()?;
+        let key = reader.read_bytes()?;
         let accumulators = restore_accumulators(plan, &mut reader)?;
         match &mut merged_row {
             Some((_, current)) => merge_accumulators(current, accumulators),

@@ -58,8 +58,8 @@ impl IntervalJoin {
             Side::Left => (&mut self.left, &self.right),
             Side::Right => (&mut self.right, &self.left),
         };
-        let (earliest, latest) =
-            (time_us.saturating_sub(self.within_us), time_us.saturating_add(self.within_us));
+        let earliest = time_us.saturating_sub(self.within_us);
+        let latest = time_us.saturating_add(self.within_us);
         for (&(time, _), matched_row) in opposite_buffer
             .rows
             .get(key)
@@ -113,7 +113,9 @@ impl IntervalJoin {
         }
         for buffer in [&mut join.left, &mut join.right] {
             for _ in 0..reader.read_u64()? {
-                let (time, key, row) = (reader.read_i64()?, reader.read_bytes()?, reader.read_bytes()?);
+                let time = reader.read_i64()?;
+                let key = reader.read_bytes()?;
+                let row = reader.read_bytes()?;
                 buffer.insert(time, key, row);
             }
         }

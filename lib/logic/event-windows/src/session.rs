@@ -97,7 +97,7 @@ impl Sessions {
         // Sessions do not overlap, so their ends are in the order of their starts.
         let last_overlap = |sessions: &SessionsByStart| {
             let (session_start_us, session) = sessions.range(..end_us).next_back()?;
-            (start_us < session.end_us).then_some(*session_start_us)
+            if start_us < session.end_us { Some(*session_start_us) } else { None }
         };
         let mut merged_start_us = last_overlap(sessions)?;
         if start_us < merged_start_us {
@@ -164,7 +164,9 @@ impl Sessions {
             for (start_us, session) in sessions {
                 writer.write_i64(*start_us);
                 writer.write_i64(session.end_us);
-                session.accumulators.iter().for_each(|state| state.save(writer));
+                for state in &session.accumulators {
+                    state.save(writer);
+                }
             }
         }
     }
@@ -173,7 +175,8 @@ impl Sessions {
         for _ in 0..reader.read_u64()? {
             let key: Box<[u8]> = reader.read_bytes()?.into();
             for _ in 0..reader.read_u64()? {
-                let (start_us, end_us) = (reader.read_i64()?, reader.read_i64()?);
+                let start_us = reader.read_i64()?;
+                let end_us = reader.read_i64()?;
                 let accumulators = restore_accumulators(plan, reader)?;
                 self.open_session(plan, &key, start_us, Session { end_us, accumulators });
             }

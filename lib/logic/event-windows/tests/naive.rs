@@ -136,8 +136,9 @@ type Session = (i64, i64, String, Vec<String>);
 
 /// Returns the expected sessions and the number of late events.
 fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64) {
-    let (mut open_events, mut closed_sessions, mut late_count): (Vec<&Event>, Vec<_>, u64) =
-        (Vec::new(), Vec::new(), 0);
+    let mut open_events: Vec<&Event> = Vec::new();
+    let mut closed_sessions: Vec<_> = Vec::new();
+    let mut late_count: u64 = 0;
     let split_into_sessions = |open_events: &[&Event]| {
         let mut sessions: Vec<(i64, i64, String, Vec<usize>)> = Vec::new();
         let mut order: Vec<usize> = (0..open_events.len()).collect();
@@ -165,9 +166,9 @@ fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64
             }
         }
         closed_members.sort_unstable();
-        closed_members.iter().rev().for_each(|index| {
+        for index in closed_members.iter().rev() {
             open_events.remove(*index);
-        });
+        }
     };
     for (event, (effective_watermark, watermark)) in events.iter().zip(watermarks(plan, events)) {
         close(&mut open_events, watermark);
@@ -210,7 +211,8 @@ fn run(plan: &Plan, events: &[Event], restore_at: usize) -> (Vec<EmittedRow>, u6
 }
 
 fn run_with(mut engine: Engine, plan: &Plan, events: &[Event], restore_at: usize) -> (Vec<EmittedRow>, u64) {
-    let (mut emitted_rows, mut late_count) = (Vec::new(), 0);
+    let mut emitted_rows = Vec::new();
+    let mut late_count = 0;
     for (index, event) in events.iter().enumerate() {
         if index == restore_at {
             engine = Engine::restore(plan.clone(), &engine.save()).expect("the saved state is valid");
@@ -453,7 +455,8 @@ fn many_open_windows_of_one_key_close_in_order() {
     for windows in [Windows::Session { gap_us: 5 }, Windows::Tumbling { size_us: 10 }] {
         let plan =
             Plan { aggregates: vec![Aggregate::Count], ..plan(windows, 5 * COUNT, COUNT, Emit::Final) };
-        let (mut engine, mut starts) = (Engine::new(plan).unwrap(), Vec::new());
+        let mut engine = Engine::new(plan).unwrap();
+        let mut starts = Vec::new();
         // The first half arrives in reverse order.
         for number in (0..COUNT / 2).rev().chain(COUNT / 2..COUNT) {
             engine.push(0, number * 10, b"k", &[Input::Present], &mut |row| starts.push(row.start_us));

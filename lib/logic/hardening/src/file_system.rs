@@ -68,8 +68,10 @@ pub fn is_within(path: &str, directory: &str) -> bool {
 /// Returns a digest of the machine ID, which itself is confidential (machine-id(5)).
 pub fn machine_id_sha256(system: &impl Files) -> Option<String> {
     let machine_id = system.read_text("/etc/machine-id").ok()??;
-    (!["", "uninitialized"].contains(&machine_id.trim()))
-        .then(|| files::sha256_hex(machine_id.trim().as_bytes()))
+    if ["", "uninitialized"].contains(&machine_id.trim()) {
+        return None;
+    }
+    Some(files::sha256_hex(machine_id.trim().as_bytes()))
 }
 
 /// An in-memory file system of (path, text) pairs, without links.
@@ -90,6 +92,9 @@ impl Files for [(&str, &str)] {
     }
 
     fn resolve(&self, path: &str) -> Option<String> {
-        self.iter().any(|(file, _)| is_within(file, path)).then(|| path.trim_end_matches('/').to_owned())
+        if !self.iter().any(|(file, _)| is_within(file, path)) {
+            return None;
+        }
+        Some(path.trim_end_matches('/').to_owned())
     }
 }

@@ -98,7 +98,8 @@ fn alpine_sysctl_files<F: Files + ?Sized>(system: &F) -> Vec<String> {
         paths.retain(|path| !is_hidden(path));
         paths
     };
-    let (local, runtime) = ("/etc/sysctl.d", "/run/sysctl.d");
+    let local = "/etc/sysctl.d";
+    let runtime = "/run/sysctl.d";
     [
         visible_files("/lib/sysctl.d", &[local, runtime]),
         visible_files("/usr/lib/sysctl.d", &[local, runtime]),

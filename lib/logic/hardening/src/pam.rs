@@ -59,14 +59,18 @@ impl Entry {
 
 /// Parses the rules of one file, without following includes.
 pub fn parse(file: &str, text: &str) -> Vec<Entry> {
-    let (mut entries, mut rule, mut first_line) = (Vec::new(), String::new(), None);
+    let mut entries = Vec::new();
+    let mut rule = String::new();
+    let mut first_line = None;
     for (number, line) in (1..).zip(text.lines()) {
         let content = line.split('#').next().unwrap_or_default().trim();
         if content.is_empty() {
             continue;
         }
         let line_number = *first_line.get_or_insert(number);
-        if let Some(start) = content.strip_suffix('\\').filter(|_| !line.contains('#')) {
+        if !line.contains('#')
+            && let Some(start) = content.strip_suffix('\\')
+        {
             rule += start;
             rule.push(' ');
             continue;
@@ -78,17 +82,21 @@ pub fn parse(file: &str, text: &str) -> Vec<Entry> {
             group => (group.trim_start_matches('-').to_owned(), tokens.next()),
         };
         if let Some((control, module)) = control.zip(tokens.next()) {
-            let (file, control, arguments) = (file.to_owned(), control.to_lowercase(), tokens.collect());
+            let file = file.to_owned();
+            let control = control.to_lowercase();
+            let arguments = tokens.collect();
             entries.push(Entry { file, line: line_number, group, control, module, arguments });
         }
-        (rule, first_line) = (String::new(), None);
+        rule = String::new();
+        first_line = None;
     }
     entries
 }
 
 /// Splits a rule at whitespace outside of brackets.
 fn split_tokens(rule: &str) -> Vec<String> {
-    let (mut tokens, mut remaining) = (Vec::new(), rule.trim_start());
+    let mut tokens = Vec::new();
+    let mut remaining = rule.trim_start();
     while !remaining.is_empty() {
         let (token, tail) = match remaining.strip_prefix('[') {
             Some(inner) => inner.split_once(']').unwrap_or((inner, "")),
@@ -126,7 +134,8 @@ fn expand<F: Files + ?Sized>(
     services: &[String],
     group: Option<&str>,
 ) -> Result<Vec<Entry>, F::Error> {
-    let (mut entries, mut visited) = (Vec::new(), BTreeSet::new());
+    let mut entries = Vec::new();
+    let mut visited = BTreeSet::new();
     let mut read_reversed = |name: &str| {
         let Some(path) = find_file(system, name).filter(|path| visited.insert(path.clone())) else {
             return Ok(Vec::new());

@@ -81,7 +81,7 @@ impl ConfigKey<'_> {
     }
 
     fn systemd_name(&self) -> Option<&str> {
-        self.file.strip_prefix("/etc/systemd/").filter(|_| self.section.is_some())
+        if self.section.is_some() { self.file.strip_prefix("/etc/systemd/") } else { None }
     }
 
     /// Lists the files in the order in which the program reads them.
@@ -99,9 +99,10 @@ impl ConfigKey<'_> {
     }
 
     fn last_assignment(&self, text: &str) -> Option<(u32, String)> {
-        let (mut section, mut last_match) = (None, None);
+        let mut section = None;
+        let mut last_match = None;
         for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-            if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
+            if let Some(name) = line.strip_circumfix('[', ']') {
                 section = Some(name);
                 continue;
             }

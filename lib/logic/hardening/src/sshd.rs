@@ -26,7 +26,8 @@ impl Config {
     pub fn read<F: Files + ?Sized>(system: &F) -> Result<Self, F::Error> {
         let command_line = command_line::read(system)?;
         let path = command_line.config_path.unwrap_or_else(|| config_path(system).to_owned());
-        let (option_count, mut directives) = (command_line.options.len(), command_line.options);
+        let option_count = command_line.options.len();
+        let mut directives = command_line.options;
         let mut include_error = None;
         directives.extend(sshd::parse(
             &path,

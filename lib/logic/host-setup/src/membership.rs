@@ -37,7 +37,8 @@ fn role_in(output: &str, platform: &Platform, host: &Host) -> Option<&'static st
             .filter_map(|url| url.as_str()?.split_once("://")?.1.rsplit_once(':'));
         peers.map(|(address, _)| address.trim_matches(['[', ']'])).chain(member["name"].as_str()).any(is_host)
     };
-    let node = nodes.split_whitespace().any(is_host).then_some("it is still a node of the cluster");
+    let node =
+        if nodes.split_whitespace().any(is_host) { Some("it is still a node of the cluster") } else { None };
     node.or(members.iter().any(is_member).then_some("it is still a member of etcd"))
 }
 

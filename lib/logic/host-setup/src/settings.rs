@@ -20,7 +20,9 @@ pub type Files = BTreeMap<String, String>;
 /// # Errors
 /// Fails without the section `host_image`.
 pub fn render(site: &Site, host: &Host, install: &Install) -> Result<Files> {
-    let (image, network, name) = (site.image_settings()?, &site.platform.network, &host.name);
+    let image = site.image_settings()?;
+    let network = &site.platform.network;
+    let name = &host.name;
     let mut files = links(&site.platform, image, host, install);
     let full_name = network.domain.as_ref().map_or_default(|domain| format!("{name}.{domain} "));
     let own = host
@@ -50,17 +52,16 @@ pub fn digest(files: &Files) -> String {
 /// Returns the files of systemd-networkd for the links, the bond and the VLAN. The uppermost is the host's `interface`.
 fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install: &Install) -> Files {
     const NO_ADDRESS: &str = "LinkLocalAddressing=no\nIPv6AcceptRA=no\n";
-    let (mut files, mtu) = (Files::new(), platform.network.mtu);
+    let mut files = Files::new();
+    let mtu = platform.network.mtu;
     let mut add = |name: &str, content: String| {
         files.insert(format!("etc/systemd/network/10-bareplane-{name}"), content)
     };
     let section = |selector: &str, link: &str, network: &str| {
         format!("[Match]\n{selector}\n\n[Link]\nMTUBytes={mtu}\n{link}\n[Network]\n{network}")
     };
-    let (mut selector, name_of) =
-        (format!("PermanentMACAddress={}", install.macs.join(" ")), |default: String| {
-            host.interface.clone().unwrap_or(default)
-        });
+    let mut selector = format!("PermanentMACAddress={}", install.macs.join(" "));
+    let name_of = |default: String| host.interface.clone().unwrap_or(default);
     if let Some(mode) = &install.bond {
         let name = if install.vlan.is_some() { "bond0".to_owned() } else { name_of("bond0".to_owned()) };
         let balancing =

@@ -20,7 +20,9 @@ fn parse_paragraph(path: &str, paragraph: &str, owners: &mut FileOwners) -> Resu
         let field_value = paragraph.lines().find_map(|line| line.strip_prefix(letter)?.strip_prefix(':'));
         field_value.unwrap_or_default()
     };
-    let (name, version, source) = (field("P"), field("V"), field("o"));
+    let name = field("P");
+    let version = field("V");
+    let source = field("o");
     if name.is_empty() || version.is_empty() {
         return Err(format!("a paragraph without name or version: `{name}{version}`"));
     }

@@ -82,7 +82,8 @@ mod tests {
 {"kind":"package","name":"libssl3t64","version":"3.0.13-0ubuntu3.4","sha256":"00","arch":"amd64"}
 {"kind":"slice","name":"libssl3t64_libs"}
 "#;
-        let (manifest, mut owners) = (zstd::encode_all(&lines[..], 1).unwrap(), FileOwners::default());
+        let manifest = zstd::encode_all(&lines[..], 1).unwrap();
+        let mut owners = FileOwners::default();
         let packages = parse_manifest("manifest.wall", &manifest, &mut owners).unwrap();
         assert_eq!(
             packages.iter().map(|it| &*it.purl).collect::<Vec<_>>(),

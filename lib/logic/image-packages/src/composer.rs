@@ -35,7 +35,9 @@ pub(crate) fn parse_installed(path: &str, text: &[u8]) -> FileScan {
 /// Returns the locked packages, without development dependencies.
 pub(crate) fn parse_lock(path: &str, text: &[u8]) -> FileScan {
     let mut scan = parse_installed(path, text);
-    scan.packages.iter_mut().for_each(|package| package.confidence = Confidence::Low);
+    for package in &mut scan.packages {
+        package.confidence = Confidence::Low;
+    }
     scan
 }
 

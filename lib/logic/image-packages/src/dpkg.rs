@@ -13,7 +13,9 @@ pub(crate) fn parse_status(path: &str, text: &str) -> FileScan {
     let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
     let package_fields = paragraphs.map(|paragraph| {
         let mut package_fields = StatusFields::default();
-        paragraph.lines().for_each(|line| package_fields.add_line(line));
+        for line in paragraph.lines() {
+            package_fields.add_line(line);
+        }
         package_fields
     });
     FileScan::from_entries(

@@ -86,7 +86,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
         }
         window.advance();
     }
-    let probe = probe.filter(|_| fallback == StreamScan::Nothing && !is_launcher);
+    let probe = if fallback == StreamScan::Nothing && !is_launcher { probe } else { None };
     Ok(probe.map_or(fallback, |probe| StreamScan::Runtime(probe.runtime, None)))
 }
 
@@ -176,8 +176,11 @@ fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
                 (u32_at(header, 24, order)?, read_u32(4)?, read_u32(16)?)
             };
             // `PT_LOAD`, writable and not executable.
-            (u32_at(header, 0, order)? == 1 && flags & 3 == 2)
-                .then(|| offset..offset.saturating_add(segment_size))
+            if u32_at(header, 0, order)? == 1 && flags & 3 == 2 {
+                Some(offset..offset.saturating_add(segment_size))
+            } else {
+                None
+            }
         })
 }
 

@@ -145,7 +145,7 @@ impl Format {
                     // Go's standard library and its vendored modules.
                     || matches!(lock, Self::GoMod | Self::GoSum)
                         && ["usr/local/go/", "usr/lib/go", "usr/share/go"].iter().any(|go| dir.starts_with(go));
-                return (!is_third_party).then_some(lock);
+                return if is_third_party { None } else { Some(lock) };
             }
             _ => match name.rsplit_once('.')? {
                 (_, "egg-info") => Self::Python,

@@ -19,7 +19,7 @@ pub(crate) fn parse_gemspec(path: &str, text: &str) -> Result<Vec<Package>, Stri
         text.lines().find_map(|line| {
             let (field, value) = line.trim_start().split_once(" = ")?;
             let is_field = field.split_once('.').is_some_and(|(_, field)| field == name);
-            is_field.then(|| first_quoted(value)).flatten()
+            if is_field { first_quoted(value) } else { None }
         })
     };
     match (field("name"), field("version")) {

@@ -87,8 +87,8 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
     if !uses_pointers(info_bytes) {
         return parse_inline(info_bytes);
     }
-    let (is_64_bit, order) =
-        (info_bytes[14] == 8, if info_bytes[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little });
+    let is_64_bit = info_bytes[14] == 8;
+    let order = if info_bytes[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little };
     let read_pointer = |bytes: &[u8], offset: usize| {
         let word = |offset| u32_at(bytes, offset, order).map(u64::from);
         match (is_64_bit, order) {
@@ -157,9 +157,9 @@ fn ldflags_version(settings: &str, module: &str) -> Option<String> {
         ["version", "ver", "appversion", "buildversion", "gitversion", "releaseversion"];
     let flags = settings.lines().find_map(|line| line.strip_prefix("build\t-ldflags="))?;
     let candidate = |word: &'_ str| {
-        let (symbol, value) = word.strip_prefix("-X=").unwrap_or(word).split_once('=')?;
+        let (symbol, value) = word.trim_prefix("-X=").split_once('=')?;
         let (package, variable) = symbol.rsplit_once('.')?;
-        let value = value.strip_prefix('v').unwrap_or(value);
+        let value = value.trim_prefix('v');
         let is_version = value.split_once('.').is_some_and(|(major, _)| major.parse::<u32>().is_ok());
         let is_own =
             package.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
@@ -173,13 +173,16 @@ fn ldflags_version(settings: &str, module: &str) -> Option<String> {
             (_, false, true) => 3,
             (_, false, false) => return None,
         };
-        (is_version && VARIABLES.contains(&variable.to_lowercase().as_str()))
-            .then(|| (rank, format!("v{value}")))
+        if is_version && VARIABLES.contains(&variable.to_lowercase().as_str()) {
+            Some((rank, format!("v{value}")))
+        } else {
+            None
+        }
     };
     let candidates: BTreeSet<_> = flags.split([' ', '"', '\'', '\\']).filter_map(candidate).collect();
     let mut candidates = candidates.into_iter();
     let (rank, version) = candidates.next()?;
-    candidates.next().is_none_or(|(next_rank, _)| next_rank != rank).then_some(version)
+    if candidates.next().is_none_or(|(next_rank, _)| next_rank != rank) { Some(version) } else { None }
 }
 
 /// Returns the standard library, the main module and its dependencies.

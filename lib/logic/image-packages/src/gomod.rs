@@ -11,8 +11,10 @@ use crate::{golang, locked_package};
 /// Returns the modules that `go.mod` requires, with replacements applied. From Go 1.17 on, the list is
 /// complete; for older projects, `go.sum` has the rest.
 pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, String> {
-    let (mut packages, mut replacements) = (Vec::new(), Vec::new());
-    let (mut module, mut block) = (None, None);
+    let mut packages = Vec::new();
+    let mut replacements = Vec::new();
+    let mut module = None;
+    let mut block = None;
     for line in text.lines() {
         let line = line.split("//").next().unwrap_or_default().trim();
         let mut tokens = line.split_whitespace().map(|word| word.trim_matches('"')).peekable();

@@ -93,7 +93,9 @@ impl ArchiveScanner {
         for pom in &metadata.poms {
             let is_declared =
                 declared_packages.iter().any(|package| package.name.ends_with(&format!(":{}", pom.artifact)));
-            if let Some((name, version)) = pom.coordinates().filter(|_| !is_declared) {
+            if let Some((name, version)) = pom.coordinates()
+                && !is_declared
+            {
                 declared_packages.push(new_package(PackageType::Maven, &name, &version, path));
                 self.file_scan.packages.extend(declared_packages.last().cloned());
             }
@@ -221,7 +223,9 @@ impl ArchiveScanner {
                 .find(|(name, _)| name.trim() == key)
                 .map_or_default(|(_, property)| property.trim())
         };
-        let (group, artifact, version) = (property("groupId"), property("artifactId"), property("version"));
+        let group = property("groupId");
+        let artifact = property("artifactId");
+        let version = property("version");
         // Skip incomplete files and templates with unexpanded placeholders.
         if [group, artifact, version].iter().any(|property| property.is_empty() || property.contains("${")) {
             return;

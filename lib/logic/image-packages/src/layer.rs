@@ -208,7 +208,7 @@ impl LayerScanner {
                 let is_relevant = format.is_some()
                     || self.files.contains_key(target)
                     || self.deferred_executables.contains(target);
-                is_relevant.then(|| FileInfo::HardLink(target.to_owned()))
+                if is_relevant { Some(FileInfo::HardLink(target.to_owned())) } else { None }
             }
             // These two names say too little about a link's target to read it.
             (EntryKind::Symlink { .. }, Some(format))

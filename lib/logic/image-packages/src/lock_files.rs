@@ -28,7 +28,11 @@ pub(crate) fn filter_not_installed(locked: Vec<Package>, installed: &[Package]) 
     let installed_purls: HashSet<_> = installed.iter().map(|package| package.purl.as_str()).collect();
     let installed_projects = installed_projects(&locked, installed);
     let python_name = |package: &Package| {
-        (package.kind == PackageType::Pypi).then(|| package.name.to_lowercase().replace(['_', '.'], "-"))
+        if package.kind == PackageType::Pypi {
+            Some(package.name.to_lowercase().replace(['_', '.'], "-"))
+        } else {
+            None
+        }
     };
     let installed_python_names: HashSet<_> = installed.iter().filter_map(python_name).collect();
     let destination = |package: &Package| (package.kind, install_dir(package.kind, &package.location));
@@ -80,7 +84,8 @@ fn installed_projects(locked: &[Package], installed: &[Package]) -> HashSet<Stri
         .collect();
     let mut counts: BTreeMap<(&str, PackageType), (usize, usize)> = BTreeMap::new();
     for package in locked {
-        let (location, purl) = (package.location.as_str(), package.purl.as_str());
+        let location = package.location.as_str();
+        let purl = package.purl.as_str();
         let is_installed = if package.kind == PackageType::Npm {
             // Node looks for `node_modules` in every parent directory.
             let parents = location.match_indices('/').map(|(slash, _)| &location[..=slash]);

@@ -23,7 +23,7 @@ struct Manifest {
 /// file without name or version, such as one that only sets the module type.
 pub(crate) fn parse_package_json(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     // Some editors add a byte order mark, which npm ignores.
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let text = text.trim_prefix(b"\xef\xbb\xbf");
     let manifest: Manifest = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let is_installed = path.contains("node_modules/");
     let is_private = !matches!(manifest.private, Value::Null | Value::Bool(false));
@@ -200,7 +200,10 @@ fn parse_pnpm_key(key: &str, is_v5: bool) -> Option<(&str, &str)> {
     let key = key.split('(').next()?;
     let (name, version) = if is_v5 { key.rsplit_once('/')? } else { split_descriptor(key)? };
     let version = if is_v5 { version.split('_').next()? } else { version };
-    version.starts_with(|first: char| first.is_ascii_digit()).then_some((name, version))
+    if !version.starts_with(|first: char| first.is_ascii_digit()) {
+        return None;
+    }
+    Some((name, version))
 }
 
 #[cfg(test)]

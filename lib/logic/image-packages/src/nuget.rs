@@ -22,11 +22,11 @@ struct Library {
 /// bundled runtime (type `runtimepack`) and the program's own projects: an application such as Jellyfin has
 /// advisories under their names. A project has low confidence, because its name need not be that of a package.
 pub(crate) fn parse_deps_json(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let text = text.trim_prefix(b"\xef\xbb\xbf");
     let deps: DepsFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let to_package = |(key, library): (&String, &Library)| {
         let (name, version) = key.split_once('/')?;
-        let name = name.strip_prefix("runtimepack.").unwrap_or(name);
+        let name = name.trim_prefix("runtimepack.");
         let mut package = new_package(PackageType::Nuget, name, version, path);
         match library.kind.as_str() {
             "package" | "runtimepack" => {}
@@ -50,7 +50,7 @@ struct LockEntry {
 
 /// Returns the locked packages of all target frameworks, without duplicates.
 pub(crate) fn parse_lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let text = text.trim_prefix(b"\xef\xbb\xbf");
     let lock: LockFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let mut entries: Vec<_> = lock.dependencies.values().flatten().collect();
     entries.sort_unstable_by_key(|(name, entry)| (*name, &entry.resolved));
@@ -81,8 +81,11 @@ pub(crate) fn parse_xml_list(path: &str, text: &str) -> Result<Vec<Package>, Str
         };
         let version = version.trim().trim_matches(['[', ']']);
         let is_literal = |text: &str| !text.is_empty() && !text.contains(['$', '*', ',']);
-        (is_literal(name) && is_literal(version))
-            .then(|| locked_package(PackageType::Nuget, name.trim(), version, path))
+        if is_literal(name) && is_literal(version) {
+            Some(locked_package(PackageType::Nuget, name.trim(), version, path))
+        } else {
+            None
+        }
     };
     Ok(document.descendants().filter_map(to_package).collect())
 }

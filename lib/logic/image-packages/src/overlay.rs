@@ -26,8 +26,9 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
         distro: distro.clone(),
         ..PackageList::default()
     };
-    let (mut installed_packages, mut locked_packages, mut unread_locks) =
-        (Vec::new(), Vec::new(), Vec::new());
+    let mut installed_packages = Vec::new();
+    let mut locked_packages = Vec::new();
+    let mut unread_locks = Vec::new();
     for (path, (layer, info)) in &files {
         let FileInfo::Packages(scan) = info else { continue };
         package_list.harmless.extend(scan.harmless.iter().cloned());
@@ -169,7 +170,8 @@ impl<'a> LayerStack<'a> {
                 let (origin, package) = &mut packages[index];
                 let unchanged_package = older_packages.get(&(&package.purl, &package.location)).copied();
                 if let Some(unchanged_package) = unchanged_package {
-                    (*origin, *package) = (lower_layer, unchanged_package.clone());
+                    *origin = lower_layer;
+                    *package = unchanged_package.clone();
                 }
                 unchanged_package.is_some()
             });
@@ -205,8 +207,11 @@ impl<'a> LayerStack<'a> {
             |path: &&Vec<u8>| Format::from_path(&lossy_path(path)).is_some_and(Format::is_database);
         if let Some(path) = files.keys().find(is_database) {
             let is_reported = unread.iter().any(|file| file.location == lossy_path(path));
-            return (!is_reported)
-                .then(|| UnreadableFile { location: lossy_path(path), why: "lists no package".to_owned() });
+            return if is_reported {
+                None
+            } else {
+                Some(UnreadableFile { location: lossy_path(path), why: "lists no package".to_owned() })
+            };
         }
         if let Some(deleted_database) = self.scans.iter().flat_map(|scan| scan.files.keys()).find(is_database)
         {
@@ -224,7 +229,8 @@ impl<'a> LayerStack<'a> {
 /// Returns a copy of a file's information with its locations changed from `from` to `to`.
 fn relocate(info: &FileInfo, from: &[u8], to: &[u8]) -> FileInfo {
     let FileInfo::Packages(scan) = info else { return info.clone() };
-    let (from, to) = (lossy_path(from), lossy_path(to));
+    let from = lossy_path(from);
+    let to = lossy_path(to);
     let mut scan = scan.clone();
     let package_locations = scan.packages.iter_mut().map(|package| &mut package.location);
     let problem_locations = scan.unread.iter_mut().chain(&mut scan.harmless).map(|file| &mut file.location);

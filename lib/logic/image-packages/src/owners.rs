@@ -44,7 +44,9 @@ fn path_hash(parts: &[&[u8]]) -> u64 {
             hash = Fnv1a::default();
         }
     }
-    path.for_each(|byte| hash.update(byte));
+    for byte in path {
+        hash.update(byte);
+    }
     hash.0
 }
 

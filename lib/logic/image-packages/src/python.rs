@@ -13,7 +13,8 @@ use crate::{java, locked_package, new_package};
 pub(crate) fn parse_metadata(path: &str, text: &str) -> Result<Vec<Package>, String> {
     // The description after the first empty line can hold anything.
     let headers = text.lines().take_while(|line| !line.trim().is_empty());
-    let (mut name, mut version) = ("", "");
+    let mut name = "";
+    let mut version = "";
     for line in headers {
         match line.split_once(':') {
             Some(("Name", value)) => name = value.trim(),
@@ -98,7 +99,7 @@ fn parse_requirement(line: &str) -> Option<(&str, &str)> {
         return Some((name, version));
     }
     let is_unpinned = specifier.is_empty() || specifier.starts_with(['=', '>', '<', '~', '!', '(']);
-    (is_unpinned && marker.is_empty()).then_some((name, ""))
+    if is_unpinned && marker.is_empty() { Some((name, "")) } else { None }
 }
 
 #[cfg(test)]

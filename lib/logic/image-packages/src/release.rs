@@ -30,13 +30,13 @@ fn parse_os_release(text: &str) -> Option<String> {
         let mut field_values =
             text.lines().filter_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
         let field_value = field_values.next_back()?.trim().trim_matches(['"', '\'']);
-        (!field_value.is_empty()).then(|| field_value.to_owned())
+        if field_value.is_empty() { None } else { Some(field_value.to_owned()) }
     };
     let id = field("ID")?;
     let version = field("VERSION_ID").or_else(|| field("VERSION_CODENAME")).or_else(|| {
         // Debian sid has a `PRETTY_NAME` that ends like `trixie/sid`.
         let name = field("PRETTY_NAME")?;
-        (id == "debian" && name.ends_with("/sid")).then(|| "sid".to_owned())
+        if id == "debian" && name.ends_with("/sid") { Some("sid".to_owned()) } else { None }
     });
     let mut version = version.unwrap_or_default();
     // Each service pack of openEuler has its own advisories, and only `VERSION` names it: `22.03 (LTS-SP3)`.

@@ -33,7 +33,7 @@ impl<'a> Probe<'a> {
             _ if is_named(name, &["php", "php-cgi", "php-fpm", "libphp"]) => (Runtime::Php, ""),
             _ if is_named(name, &["ruby", "libruby"]) => (Runtime::Ruby, ""),
             _ => {
-                let suffix = name.strip_prefix("lib").unwrap_or(name).strip_prefix("python")?;
+                let suffix = name.trim_prefix("lib").strip_prefix("python")?;
                 let end = suffix.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(suffix.len());
                 let series = suffix[..end].trim_end_matches('.');
                 (Runtime::Python, series.contains('.').then_some(series)?)
@@ -110,7 +110,7 @@ fn python_version<'a>(bytes: &'a [u8], series: &str) -> Option<&'a str> {
         let text = str::from_utf8(&rest[..rest.iter().take(16).position(|byte| *byte == 0)?]).ok()?;
         let suffix = text.get(leading_version(rest)?.len()..)?;
         let level = suffix.trim_end_matches(|c: char| c.is_ascii_digit() || c == '+');
-        matches!(level, "" | "a" | "b" | "rc").then(|| text.trim_end_matches('+'))
+        if matches!(level, "" | "a" | "b" | "rc") { Some(text.trim_end_matches('+')) } else { None }
     })
 }
 

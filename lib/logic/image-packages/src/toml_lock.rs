@@ -43,7 +43,10 @@ fn parse_package(kind: PackageType, path: &str, table: &Table) -> Option<Result<
         groups.into_iter().flat_map(|groups| groups.iter()).filter_map(|group| group.as_str()).collect();
     let is_dev_only = string_field("category") == Some("dev")
         || !groups.is_empty() && groups.iter().all(|group| DEV_GROUPS.contains(group));
-    let version = string_field("version").filter(|_| !is_local && !is_dev_only)?;
+    if is_local || is_dev_only {
+        return None;
+    }
+    let version = string_field("version")?;
     Some(Ok(locked_package(kind, name, version, path)))
 }
 

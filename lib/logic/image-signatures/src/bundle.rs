@@ -105,7 +105,8 @@ mod tests {
     #[test]
     fn bundle_verifies_only_for_its_image_and_key() {
         let key = PrivateKey::parse(PRIVATE_KEY, "").unwrap();
-        let (image, other_image) = (Digest::sha256(b"a"), Digest::sha256(b"b"));
+        let image = Digest::sha256(b"a");
+        let other_image = Digest::sha256(b"b");
         let bundle = sign(&key, &image).unwrap();
         assert!(verifies(&bundle, &key.public(), &image));
         assert!(!verifies(&bundle, &key.public(), &other_image));

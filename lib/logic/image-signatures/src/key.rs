@@ -141,7 +141,7 @@ impl PrivateKey {
 impl PublicKey {
     fn from_der(der: &[u8]) -> Option<Self> {
         let point = der.strip_prefix(&P256_DER_PREFIX)?;
-        (point.len() == 65).then(|| Self(point.to_vec()))
+        if point.len() == 65 { Some(Self(point.to_vec())) } else { None }
     }
 
     /// Returns the SHA-256 of the key's DER encoding, in hex.
@@ -177,7 +177,8 @@ mod tests {
     #[test]
     fn public_key_verifies_signatures_of_its_private_key() {
         for (key, public_key) in [(OPENSSL_KEY, OPENSSL_PUBLIC), (COSIGN_KEY, COSIGN_PUBLIC)] {
-            let (key, public_key) = (PrivateKey::parse(key, "s3cret").unwrap(), parse_public(public_key));
+            let key = PrivateKey::parse(key, "s3cret").unwrap();
+            let public_key = parse_public(public_key);
             assert_eq!(key.public().id(), public_key.id());
             let signature = key.sign(b"text").unwrap();
             assert!(public_key.verifies(b"text", &signature));

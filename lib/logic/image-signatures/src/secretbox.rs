@@ -56,7 +56,9 @@ pub(crate) fn decrypt(encrypted_key: &[u8], password: &str) -> Result<Option<Vec
         return Err("its encryption is not supported".to_owned());
     };
     let decode = |text: &str| BASE64.decode(text.as_bytes()).map_err(|_| "it is broken".to_owned());
-    let (salt, nonce, ciphertext) = (decode(&kdf.salt)?, decode(&cipher.nonce)?, decode(&ciphertext)?);
+    let salt = decode(&kdf.salt)?;
+    let nonce = decode(&cipher.nonce)?;
+    let ciphertext = decode(&ciphertext)?;
     let nonce = <[u8; 24]>::try_from(nonce).map_err(|_| "it is broken".to_owned())?;
     let params =
         Params::new(u8::try_from(cost).unwrap_or_default(), 8, 1).map_err(|error| error.to_string())?;
@@ -101,7 +103,8 @@ mod tests {
             "1db66cce314adb310e3be8250c46f06dceea3a7fa1348057e2f6556ad6b1318a024a838f21af1fde048977eb48f59ffd4924ca1c60902e52",
             "f0a089bc76897040e082f937763848645e0705"
         ));
-        let (key, nonce) = (key.try_into().unwrap(), nonce.try_into().unwrap());
+        let key = key.try_into().unwrap();
+        let nonce = nonce.try_into().unwrap();
         assert_eq!(unbox(&key, &nonce, &secretbox).unwrap(), plaintext);
         for i in 0..secretbox.len() {
             let mut corrupted_box = secretbox.clone();

@@ -141,7 +141,8 @@ impl Node {
 
     /// Creates a directory that only root can enter.
     pub fn create_private_dir(&self, path: &str) -> fault::Result<()> {
-        let (location, context) = (self.root.path(path), format!("creating {path}"));
+        let location = self.root.path(path);
+        let context = format!("creating {path}");
         location.parent().map(fs::create_dir_all).transpose().context(&context)?;
         DirBuilder::new().recursive(true).mode(0o700).create(&location).context(context)
     }

@@ -67,7 +67,8 @@ pub fn cluster_identity(node: &NodeRoot) -> Result<ClusterIdentity> {
 /// Describes the node for a backup. The caller adds the host's name and the time.
 pub fn metadata(node: &NodeRoot) -> Result<Metadata> {
     let pods = StaticPods::new(node);
-    let (api_server, etcd) = (api_server_manifest(node)?, pods.manifest(StaticPod::Etcd)?);
+    let api_server = api_server_manifest(node)?;
+    let etcd = pods.manifest(StaticPod::Etcd)?;
     let encryption_config = api_server.flag_file(ENCRYPTION_FLAG);
     if let (Some(path), None) = (api_server.flag(ENCRYPTION_FLAG), &encryption_config) {
         return Err(crate::Error::Invalid(format!(

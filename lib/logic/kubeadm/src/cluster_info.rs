@@ -205,7 +205,8 @@ mod tests {
     #[test]
     fn accepts_the_pin_of_either_ca_during_a_rotation() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
-        let (old_ca, new_ca) = (generate_ca(), generate_ca());
+        let old_ca = generate_ca();
+        let new_ca = generate_ca();
         let kubeconfig_text = kubeconfig(&format!("{old_ca}\n{new_ca}"));
         let signed_config_map = config_map(
             &kubeconfig_text,

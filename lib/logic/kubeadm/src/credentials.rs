@@ -192,7 +192,10 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
         if args.next() != Some("join") {
             continue;
         }
-        let (mut endpoint, mut token, mut pin, mut certificate_key) = (None, None, None, None);
+        let mut endpoint = None;
+        let mut token = None;
+        let mut pin = None;
+        let mut certificate_key = None;
         while let Some(arg) = args.next() {
             let (arg, value) = match arg.split_once('=') {
                 Some((flag, value)) => (flag, Some(value)),

@@ -146,10 +146,14 @@ pub(crate) fn node_registration(
     let kubelet_flags = [vec![("node-ip", node_ip)], flag_list(&settings.kubelet_flags)].concat();
     let taints = if host.has_role(Role::ControlPlane) {
         // kubeadm taints control planes unless the list of taints is explicitly empty.
-        host.has_role(Role::Worker).then(|| json!([]))
+        if host.has_role(Role::Worker) { Some(json!([])) } else { None }
     } else {
         // A worker registers with its taints, so that no pod arrives before them.
-        (!settings.taints.is_empty()).then(|| settings.taints.iter().map(Taint::to_json).collect())
+        if settings.taints.is_empty() {
+            None
+        } else {
+            Some(settings.taints.iter().map(Taint::to_json).collect())
+        }
     };
     Ok(json_object([
         ("name", Some(json!(host.name))),

@@ -218,8 +218,10 @@ pub fn next_step(keyrings: &[Keyring], settings: Option<Encryption>) -> Result<O
     } else if keyrings.iter().any(|keyring| keyring.0[0] != target) {
         providers.insert(0, target);
         Some(Step::Promote(Keyring(providers)))
+    } else if keyrings.iter().any(|keyring| keyring.0.len() > 1) {
+        Some(Step::Prune(Keyring(vec![target])))
     } else {
-        keyrings.iter().any(|keyring| keyring.0.len() > 1).then(|| Step::Prune(Keyring(vec![target])))
+        None
     })
 }
 

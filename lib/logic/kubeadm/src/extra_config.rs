@@ -42,7 +42,7 @@ impl ExtraConfig {
     pub fn patches_for_join(configs: &[Self], node: &NodeRoot) -> Option<String> {
         let mut joins = configs.iter().filter(|config| config.has_kind("JoinConfiguration"));
         let directory = joins.find_map(|config| config.0["patches"]["directory"].as_str())?;
-        node.path(directory).is_dir().then(|| directory.to_owned())
+        if node.path(directory).is_dir() { Some(directory.to_owned()) } else { None }
     }
 
     pub(crate) fn has_kind(&self, kind: &str) -> bool {

@@ -126,7 +126,9 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
         cluster_configuration(platform, options)?,
         kubelet_configuration(platform),
     ];
-    options.extra_configs.iter().try_for_each(|extra| extra.merge_into(&mut configs))?;
+    for extra in &options.extra_configs {
+        extra.merge_into(&mut configs)?;
+    }
     let cluster = &platform.cluster;
     for (flags, document, pointer) in [
         (flag_list(&platform.node_settings(host).kubelet_flags), 0, "/nodeRegistration/kubeletExtraArgs"),
@@ -195,8 +197,9 @@ fn cluster_configuration(platform: &Platform, options: &InitOptions) -> Result<V
     };
     let hours = |hours: u32| json!(format!("{hours}h0m0s"));
     let cluster = &platform.cluster;
-    let extra_args =
-        |flags: &[(&str, String)]| (!flags.is_empty()).then(|| options.api_version.extra_args(flags));
+    let extra_args = |flags: &[(&str, String)]| {
+        if flags.is_empty() { None } else { Some(options.api_version.extra_args(flags)) }
+    };
     let component = |flags: &[(&str, String)]| extra_args(flags).map(|args| json!({"extraArgs": args}));
     let local_etcd = component(&flag_list(&cluster.etcd.flags)).map(|local| json!({"local": local}));
     Ok(json_object([
@@ -264,12 +267,17 @@ pub fn control_plane_endpoint(platform: &Platform, options: &InitOptions) -> Res
             "{name} is not just a name or address; the port comes from the platform: {port}"
         ));
     }
-    if let Some((host, port)) = platform.api_endpoint().filter(|_| options.endpoint.is_none()) {
+    if let Some((host, port)) = platform.api_endpoint()
+        && options.endpoint.is_none()
+    {
         return Ok(authority(host, port));
     }
     let vip = platform.vip(document::primary_family(platform)).map(|vip| vip.to_string());
     let extra = options.extra_configs.iter().find_map(ExtraConfig::endpoint);
-    if let Some(endpoint) = extra.filter(|_| vip.is_none() && options.endpoint.is_none()) {
+    if vip.is_none()
+        && options.endpoint.is_none()
+        && let Some(endpoint) = extra
+    {
         return Ok(endpoint.to_owned());
     }
     let sole_control_plane =
@@ -312,7 +320,8 @@ fn api_server_sans(platform: &Platform, options: &InitOptions) -> Vec<String> {
 
 fn node_cidr_mask_args(platform: &Platform) -> Vec<(&'static str, String)> {
     let network = &platform.network;
-    let (ipv4_mask, ipv6_mask) = (network.node_mask.to_string(), network.node_mask6.to_string());
+    let ipv4_mask = network.node_mask.to_string();
+    let ipv6_mask = network.node_mask6.to_string();
     match (network.pod_cidr, network.pod_cidr6) {
         (Some(_), Some(_)) => {
             vec![("node-cidr-mask-size-ipv4", ipv4_mask), ("node-cidr-mask-size-ipv6", ipv6_mask)]

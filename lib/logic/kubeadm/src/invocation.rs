@@ -173,7 +173,8 @@ impl Invocation {
             processes.terminate_all(SHUTDOWN_GRACE_PERIOD);
             return Err(RunError::Failed(vec!["interrupted".into()]));
         };
-        let (stdout, stderr) = (stdout.into_bytes(), stderr.into_bytes());
+        let stdout = stdout.into_bytes();
+        let stderr = stderr.into_bytes();
         if process_exit.success() {
             return Ok((String::from_utf8_lossy(&stdout).into_owned(), self.redact(&stderr)));
         }
@@ -210,7 +211,8 @@ impl Invocation {
 
 /// Removes `--skip-phases` from kubeadm's arguments, and returns the phases that it names.
 pub fn take_skipped_phases(args: &mut Vec<String>) -> Vec<String> {
-    let (mut phases, mut rest) = (Vec::new(), std::mem::take(args).into_iter());
+    let mut phases = Vec::new();
+    let mut rest = std::mem::take(args).into_iter();
     while let Some(arg) = rest.next() {
         match arg.strip_prefix("--skip-phases=").map(str::to_owned) {
             Some(list) => phases.push(list),
@@ -224,7 +226,7 @@ pub fn take_skipped_phases(args: &mut Vec<String>) -> Vec<String> {
 fn ignore_flag(checks: &str, args: &[String]) -> Option<String> {
     let lists = args.iter().filter_map(|arg| arg.strip_prefix(IGNORE_PREFLIGHT_FLAG));
     let ignores_all = lists.flat_map(|list| list.split(',')).any(|check| check == "all");
-    (!ignores_all).then(|| format!("{IGNORE_PREFLIGHT_FLAG}{checks}"))
+    if ignores_all { None } else { Some(format!("{IGNORE_PREFLIGHT_FLAG}{checks}")) }
 }
 
 /// Extracts the error messages from kubeadm's output: failed preflight checks if there are any, else the

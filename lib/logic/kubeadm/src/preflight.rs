@@ -87,7 +87,8 @@ impl<'a> NodeChecker<'a> {
     /// Checks that this host has the address that the API server advertises and the kubelet registers, and
     /// holds a VIP only as a balancer.
     pub fn check_address(&mut self) {
-        let (platform, host) = (self.platform, self.host);
+        let platform = self.platform;
+        let host = self.host;
         let expected_address = match node_address(platform, host) {
             Ok(expected_address) => expected_address,
             Err(error) => {
@@ -197,7 +198,7 @@ impl<'a> NodeChecker<'a> {
 
     /// Checks that the container runtime's socket accepts connections.
     pub fn check_runtime(&mut self, socket: &str) {
-        let path = socket.strip_prefix("unix://").unwrap_or(socket);
+        let path = socket.trim_prefix("unix://");
         let finding = match std::os::unix::net::UnixStream::connect(path) {
             Ok(_) => self.add_finding("runtime", Status::Pass, "the container runtime listens"),
             Err(error) => {
@@ -278,7 +279,7 @@ pub(crate) fn program_version(program: &Path, args: &[&str]) -> Option<String> {
         process::run(Command::new(program).args(args), &RunOptions::with_timeout(VERSION_TIMEOUT)).ok()?;
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let version = stdout.split_whitespace().find_map(|word| word.strip_prefix('v'))?;
-    output.exit.success().then(|| version.to_owned())
+    if output.exit.success() { Some(version.to_owned()) } else { None }
 }
 
 fn major_minor(version: &str) -> Option<(&str, &str)> {

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn generated_secrets_are_valid_and_unique() {
-        let (first_token, second_token) = (Token::generate().unwrap(), Token::generate().unwrap());
+        let first_token = Token::generate().unwrap();
+        let second_token = Token::generate().unwrap();
         assert_eq!(first_token.reveal().parse::<Token>().unwrap(), first_token);
         assert_ne!(first_token, second_token);
         let certificate_key = CertificateKey::generate().unwrap();

@@ -189,11 +189,18 @@ impl<'a> StaticPods<'a> {
             .iter()
             .filter_map(|pod| Some(self.node.path(KUBELET_PODS_DIR).join(self.process(*pod)?.pod_uid)))
             .collect();
-        let api_address = self.listening_api_address().filter(|_| pods.contains(&StaticPod::ApiServer));
+        let api_address =
+            if pods.contains(&StaticPod::ApiServer) { self.listening_api_address() } else { None };
         let (etcd, others): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| **pod == StaticPod::Etcd);
-        others.iter().try_for_each(|pod| self.request_stop(*pod))?;
-        api_address.map_or(Ok(()), |address| self.end_watches(address, deadline))?;
-        others.iter().try_for_each(|pod| self.wait_until_exited(*pod, deadline))?;
+        for pod in &others {
+            self.request_stop(*pod)?;
+        }
+        if let Some(address) = api_address {
+            self.end_watches(address, deadline)?;
+        }
+        for pod in &others {
+            self.wait_until_exited(*pod, deadline)?;
+        }
         for pod in etcd {
             self.request_stop(pod)?;
             self.wait_until_exited(pod, deadline)?;
@@ -211,7 +218,11 @@ impl<'a> StaticPods<'a> {
         // The processes of another root are not this machine's.
         let is_live = self.node.path("/proc") == Path::new("/proc");
         let address = self.manifest(StaticPod::ApiServer).ok()??.api_address()?;
-        (is_live && TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok()).then_some(address)
+        if is_live && TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok() {
+            Some(address)
+        } else {
+            None
+        }
     }
 
     /// Kills a terminating API server once it has had time for its last requests. It would go on waiting for watches,
@@ -352,7 +363,8 @@ impl<'a> StaticPods<'a> {
         if from == to {
             return Ok(());
         }
-        let (from, to) = (self.node.path(from), self.node.path(to));
+        let from = self.node.path(from);
+        let to = self.node.path(to);
         fs::rename(&from, &to).map_err(|source| io_error(from, source))?;
         Ok(files::sync_directory(&to).map_err(crate::Error::from)?)
     }

@@ -133,7 +133,8 @@ mod tests {
         let line = format!("{{\"a\":{json}}}");
         let mut converted_cell = None;
         ndjson::for_each_field(line.as_bytes(), |_, value| {
-            let (column_type, mut common) = (column_type.parse().unwrap(), Cell::Null);
+            let column_type = column_type.parse().unwrap();
+            let mut common = Cell::Null;
             let general = Cell::from_json(value, column_type);
             if common.set_common(value, column_type, &mut TimestampParser::default()) {
                 assert_eq!(Ok(common), general, "{json}");

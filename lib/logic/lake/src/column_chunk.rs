@@ -39,7 +39,8 @@ impl<'a> Text<'a> {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "a call costs as much as the work")]
     pub(crate) fn new(buffer: &'a str, range: Range<usize>) -> Self {
-        let (rest, text) = (&buffer.as_bytes()[range.start..], &buffer[range]);
+        let rest = &buffer.as_bytes()[range.start..];
+        let text = &buffer[range];
         let head = match rest.first_chunk() {
             Some(bytes) => {
                 u128::from_be_bytes(*bytes) & !u128::MAX.unbounded_shr(8 * to_u32(text.len().min(16)))
@@ -89,8 +90,10 @@ impl ChunkValue for Text<'_> {
     }
 
     fn statistics(min: Self, max: Self, null_count: u64) -> Statistics {
-        let (min, max) = (min.text, max.text);
-        let (lower, upper) = (&min[..min.floor_char_boundary(MAX_BOUND_BYTES)], upper_bound(max));
+        let min = min.text;
+        let max = max.text;
+        let lower = &min[..min.floor_char_boundary(MAX_BOUND_BYTES)];
+        let upper = upper_bound(max);
         let bound = |text: &str| Some(ByteArray::from(text));
         ValueStatistics::new(bound(lower), bound(&upper), None, Some(null_count), false)
             .with_min_is_exact(lower == min)
@@ -105,7 +108,8 @@ fn upper_bound(text: &str) -> String {
     let increment = |(index, last): (usize, char)| {
         Some(format!("{}{}", &prefix[..index], char::from_u32(u32::from(last) + 1)?))
     };
-    let shortened = prefix.char_indices().rev().find_map(increment).filter(|_| prefix.len() < text.len());
+    let shortened =
+        if prefix.len() < text.len() { prefix.char_indices().rev().find_map(increment) } else { None };
     shortened.unwrap_or_else(|| text.to_owned())
 }
 
@@ -121,7 +125,8 @@ pub(crate) struct Dictionary<T> {
 impl<T: ChunkValue> Dictionary<T> {
     /// Returns `None` if there are no values, or too many different ones.
     pub(crate) fn new(values: impl ExactSizeIterator<Item = T>) -> Option<Self> {
-        let (mut page, mut indices) = (Vec::new(), Vec::with_capacity(values.len()));
+        let mut page = Vec::new();
+        let mut indices = Vec::with_capacity(values.len());
         let mut index_by_value = HashMap::new();
         for value in values {
             if let Some(index) = index_by_value.get(&value) {
@@ -135,7 +140,8 @@ impl<T: ChunkValue> Dictionary<T> {
                 indices.push(index);
             }
         }
-        let (min, max) = (*index_by_value.keys().min()?, *index_by_value.keys().max()?);
+        let min = *index_by_value.keys().min()?;
+        let max = *index_by_value.keys().max()?;
         Some(Self { page, entry_count: index_by_value.len(), indices, min, max })
     }
 
@@ -167,12 +173,15 @@ pub(crate) fn encode_plain<T: ChunkValue>(
     levels: &[i16],
 ) -> Result<Option<EncodedChunk>> {
     let Some(first) = values.clone().next() else { return Ok(None) };
-    let (mut min, mut max, null_count) = (first, first, levels.len() - values.len());
+    let mut min = first;
+    let mut max = first;
+    let null_count = levels.len() - values.len();
     let mut writer = ChunkWriter::new(column, None)?;
     for levels in levels.chunks(levels.len().div_ceil(1 + value_bytes / MAX_PAGE_BYTES).min(MAX_PAGE_ROWS)) {
         writer.write_data_page(levels, |count, page| {
             for value in values.by_ref().take(count) {
-                (min, max) = (min.min(value), max.max(value));
+                min = min.min(value);
+                max = max.max(value);
                 value.write_plain(page);
             }
         })?;
@@ -194,11 +203,13 @@ struct ChunkWriter {
 impl ChunkWriter {
     /// Starts a chunk. `dictionary` has the content of its page and the number of entries.
     fn new(column: ColumnDescPtr, dictionary: Option<(&[u8], usize)>) -> Result<Self> {
-        let (chunk, compressor) = (TrackedWrite::new(Vec::new()), zstd::bulk::Compressor::new(ZSTD_LEVEL)?);
+        let chunk = TrackedWrite::new(Vec::new());
+        let compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
         let mut writer =
             Self { column, chunk, compressor, page: Vec::new(), data_offset: 0, uncompressed_bytes: 0 };
         if let Some((content, entry_count)) = dictionary {
-            let (buf, num_values) = (writer.compressor.compress(content)?.into(), to_u32(entry_count));
+            let buf = writer.compressor.compress(content)?.into();
+            let num_values = to_u32(entry_count);
             let page = Page::DictionaryPage { buf, num_values, encoding: Encoding::PLAIN, is_sorted: false };
             writer.append(CompressedPage::new(page, content.len()))?;
             writer.data_offset = writer.chunk.bytes_written();
@@ -238,9 +249,12 @@ impl ChunkWriter {
     }
 
     fn finish(self, row_count: usize, statistics: Statistics) -> Result<EncodedChunk> {
-        let (chunk, has_dictionary) = (Bytes::from(self.chunk.into_inner()?), self.data_offset > 0);
+        let chunk = Bytes::from(self.chunk.into_inner()?);
+        let has_dictionary = self.data_offset > 0;
         let mut encodings = vec![Encoding::PLAIN, Encoding::RLE];
-        encodings.extend(has_dictionary.then_some(Encoding::RLE_DICTIONARY));
+        if has_dictionary {
+            encodings.push(Encoding::RLE_DICTIONARY);
+        }
         let metadata = ColumnChunkMetaData::builder(self.column)
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
             .set_encodings(encodings)
@@ -273,13 +287,15 @@ fn write_run<V: Copy + Eq>(values: &[V], bit_width: u32, number: impl Fn(V) -> u
     let group_count = values.len().div_ceil(8);
     write_varint(group_count << 1 | 1, out);
     let end = out.len() + group_count * bit_width as usize;
-    let (mut bits, mut bit_count) = (0_u64, 0);
+    let mut bits = 0_u64;
+    let mut bit_count = 0;
     for value in values {
         bits |= u64::from(number(*value)) << bit_count;
         bit_count += bit_width;
         if bit_count >= 32 {
             out.extend_from_slice(&bits.to_le_bytes()[..4]);
-            (bits, bit_count) = (bits >> 32, bit_count - 32);
+            bits = bits >> 32;
+            bit_count = bit_count - 32;
         }
     }
     out.extend_from_slice(&bits.to_le_bytes());
@@ -355,7 +371,10 @@ mod tests {
 
     #[test]
     fn too_many_or_no_values_get_no_dictionary() {
-        check_round_trip(&(0..170_000).map(|row| (row % 9 != 0).then_some(-row)).collect::<Vec<_>>(), false);
+        check_round_trip(
+            &(0..170_000).map(|row| if row % 9 != 0 { Some(-row) } else { None }).collect::<Vec<_>>(),
+            false,
+        );
         check_round_trip(&[None, None], false);
     }
 

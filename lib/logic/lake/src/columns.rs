@@ -117,7 +117,8 @@ impl RowGroupBuffer {
             column.values.clear();
         }
         group.close()?;
-        (self.rows, self.bytes) = (0, 0);
+        self.rows = 0;
+        self.bytes = 0;
         Ok(())
     }
 }
@@ -126,8 +127,10 @@ impl ColumnBuffer {
     /// Encodes a top-level column of integers or texts. Returns `None` for a column that is left to [`Self::write`].
     fn encode(&mut self, descriptor: ColumnDescPtr) -> Result<Option<EncodedChunk>> {
         let levels = &self.definition_levels;
+        if self.repetition_levels.is_some() {
+            return Ok(None);
+        }
         let (plain_chunk, value_count) = match &mut self.values {
-            _ if self.repetition_levels.is_some() => return Ok(None),
             ColumnValues::Int64(values) => {
                 if !self.has_many_values
                     && !values.is_sorted_by(|earlier, later| earlier < later)
@@ -156,7 +159,8 @@ impl ColumnBuffer {
     }
 
     fn write(&mut self, mut writer: SerializedColumnWriter) -> Result<()> {
-        let (levels, repetitions) = (Some(&*self.definition_levels), self.repetition_levels.as_deref());
+        let levels = Some(&*self.definition_levels);
+        let repetitions = self.repetition_levels.as_deref();
         match &mut self.values {
             ColumnValues::Bool(values) => writer.typed::<BoolType>().write_batch(values, levels, repetitions),
             ColumnValues::Int64(values) => {

@@ -5,7 +5,7 @@ use values::number::Literal;
 /// Counts the digits before and after the point of a JSON number without an exponent, ignoring leading and
 /// trailing zeros.
 pub(crate) fn count_digits(text: &str) -> (usize, usize) {
-    let text = text.strip_prefix('-').unwrap_or(text);
+    let text = text.trim_prefix('-');
     let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
     (integer.trim_start_matches('0').len(), fraction.trim_end_matches('0').len())
 }
@@ -21,8 +21,11 @@ fn parse_any(text: &str, precision: u8, scale: u8) -> Option<i128> {
     let literal = Literal::parse(text)?;
     let Some(powers) = literal.significant_powers() else { return Some(0) };
     let lowest_power = -i64::from(scale);
-    (powers.start >= lowest_power && powers.end <= lowest_power + i64::from(precision))
-        .then(|| literal.to_integer(lowest_power..powers.end))
+    if powers.start >= lowest_power && powers.end <= lowest_power + i64::from(precision) {
+        Some(literal.to_integer(lowest_power..powers.end))
+    } else {
+        None
+    }
 }
 
 /// Parses the common case quickly: up to 17 digits and no exponent.

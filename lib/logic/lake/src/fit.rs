@@ -67,7 +67,9 @@ impl Tolerance {
         is_change: bool,
         mut widen: impl FnMut(&[u8]) -> Result<bool, E>,
     ) -> Result<Option<FittedRow>, E> {
-        let (mut fields, mut has_changed, mut is_invalid) = (Vec::new(), false, false);
+        let mut fields = Vec::new();
+        let mut has_changed = false;
+        let mut is_invalid = false;
         let scanned = ndjson::for_each_field(row, |name, value| {
             let name = name.decode().into_owned();
             let mut field =
@@ -79,10 +81,11 @@ impl Tolerance {
             };
             let is_key = key.contains(&field.name);
             let converted =
-                self.may_convert.then(|| convert(value, column_type, source.get(&field.name))).flatten();
+                if self.may_convert { convert(value, column_type, source.get(&field.name)) } else { None };
             let value = converted.as_deref().filter(|_| column_type.is_number()).map_or(value, Value::Number);
             if let Some(json) = &converted {
-                (field.json, has_changed) = (json.clone(), true);
+                field.json = json.clone();
+                has_changed = true;
             }
             if converted.is_some() && (!column_type.is_number() || fits(value, column_type)) {
                 return fields.push(field);
@@ -90,7 +93,7 @@ impl Tolerance {
             field.is_widenable = schema.widening(&object([&field]), &[], source).is_some();
             field.substitute = substitute(value, column_type, is_key).or_else(|| {
                 // Two keys could become one.
-                (!is_key).then(|| self.approximate(&field.name, value, column_type, is_change)).flatten()
+                if is_key { None } else { self.approximate(&field.name, value, column_type, is_change) }
             });
             is_invalid |= !field.is_widenable && field.substitute.is_none();
             fields.push(field);
@@ -109,7 +112,10 @@ impl Tolerance {
                 approximations.push((field.name.clone(), description));
             }
         }
-        Ok(has_changed.then(|| FittedRow { row: object(&fields), approximations }))
+        if !has_changed {
+            return Ok(None);
+        }
+        Ok(Some(FittedRow { row: object(&fields), approximations }))
     }
 
     /// Returns the nearest value that the column can store, if that is allowed.
@@ -187,15 +193,16 @@ fn convert(value: Value, column_type: ColumnType, declared: Option<ColumnType>) 
         (Value::Text(text), ColumnType::Date) => {
             let text = text.decode();
             let day = text.get(..10).filter(|_| time::fraction_digits(&text) == 0)?;
-            (time::parse_micros(&text)? == time::parse_micros(day)?).then(|| quoted(day))
+            if time::parse_micros(&text)? == time::parse_micros(day)? { Some(quoted(day)) } else { None }
         }
         (Value::Text(text), _) if column_type.is_number() => {
             // JSON has no leading zeros or plus signs, which a code such as 007 would lose.
-            let (text, mut is_number) = (text.decode(), false);
+            let text = text.decode();
+            let mut is_number = false;
             let scanned = ndjson::for_each_field(format!("{{\"\":{text}}}").as_bytes(), |_, parsed| {
                 is_number = parsed == Value::Number(&text);
             });
-            (scanned.is_ok() && is_number).then(|| text.into_owned())
+            if scanned.is_ok() && is_number { Some(text.into_owned()) } else { None }
         }
         _ => None,
     }
@@ -215,12 +222,18 @@ pub(crate) fn substitute(value: Value, column_type: ColumnType, is_key: bool) ->
             ));
         }
         (ColumnType::Int | ColumnType::Decimal { .. }, Value::Text(_)) if !is_key => {
-            return fits(value, ColumnType::Double)
-                .then(|| Substitute::new("null", "NaN and infinite numbers are stored as null"));
+            return if fits(value, ColumnType::Double) {
+                Some(Substitute::new("null", "NaN and infinite numbers are stored as null"))
+            } else {
+                None
+            };
         }
         _ => return None,
     };
-    let text = value.text().filter(|_| matches!(value, Value::Text(_)))?;
+    if !matches!(value, Value::Text(_)) {
+        return None;
+    }
+    let text = value.text()?;
     let has_zero_part = |date: &str| {
         let parts: Vec<_> = date.split('-').map(|part| (part.len(), part.parse::<u16>().ok())).collect();
         matches!(parts[..], [(4, Some(_)), (2, Some(month)), (2, Some(day))] if month == 0 || day == 0)
@@ -231,11 +244,20 @@ pub(crate) fn substitute(value: Value, column_type: ColumnType, is_key: bool) ->
         }
         _ if text.eq_ignore_ascii_case("infinity") => Some(Substitute::new(last, OUT_OF_RANGE)),
         _ if text.eq_ignore_ascii_case("-infinity") => Some(Substitute::new(first, OUT_OF_RANGE)),
-        _ if is_key => text
-            .starts_with("0000-00-00")
-            .then(|| Substitute::new(first, "zero dates in a key are stored as 0001-01-01")),
-        _ => has_zero_part(text.get(..10)?)
-            .then(|| Substitute::new("null", "dates with a zero month or day are stored as null")),
+        _ if is_key => {
+            if text.starts_with("0000-00-00") {
+                Some(Substitute::new(first, "zero dates in a key are stored as 0001-01-01"))
+            } else {
+                None
+            }
+        }
+        _ => {
+            if has_zero_part(text.get(..10)?) {
+                Some(Substitute::new("null", "dates with a zero month or day are stored as null"))
+            } else {
+                None
+            }
+        }
     }
 }
 
@@ -326,7 +348,8 @@ mod tests {
 
     #[test]
     fn a_key_is_neither_rounded_nor_null() {
-        let (mut tolerance, key) = (Tolerance::default(), ["a".to_owned()]);
+        let mut tolerance = Tolerance::default();
+        let key = ["a".to_owned()];
         tolerance.database_types.declare("a", "decimal");
         assert_eq!(fit(&tolerance, "0.125", "decimal(38,2)", &key), "invalid");
         assert_eq!(fit(&tolerance, r#""2026-00-00""#, "date", &key), "invalid");

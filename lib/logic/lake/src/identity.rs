@@ -100,7 +100,8 @@ impl InputIdentity {
             RowIdentity::Line(checksum) => self.lines = checksum,
             RowIdentity::Message(message) => {
                 if is_first {
-                    (self.first_message, self.max_time_ms) = (Some(message), message.time_ms);
+                    self.first_message = Some(message);
+                    self.max_time_ms = message.time_ms;
                 }
                 // The maximum is unknown for good once a message has no timestamp.
                 self.max_time_ms = self.max_time_ms.zip(message.time_ms).map(|(max, time)| max.max(time));

@@ -41,7 +41,8 @@ fn reencode(content: impl ChunkReader + 'static, out: impl Write + Send) -> Parq
         .set_created_by("bareplane".to_owned());
     let mut writer = SerializedFileWriter::new(out, schema, Arc::new(properties.build()))?;
     for group_index in 0..reader.num_row_groups() {
-        let (source, mut group) = (reader.get_row_group(group_index)?, writer.next_row_group()?);
+        let source = reader.get_row_group(group_index)?;
+        let mut group = writer.next_row_group()?;
         for column_index in 0..source.num_columns() {
             let Some(target) = group.next_column()? else { break };
             match source.get_column_reader(column_index)? {
@@ -65,7 +66,8 @@ fn copy_column<T: DataType>(
     mut source: ColumnReaderImpl<T>,
     mut target: SerializedColumnWriter,
 ) -> ParquetResult<()> {
-    let (mut levels, mut values) = (Vec::new(), Vec::new());
+    let mut levels = Vec::new();
+    let mut values = Vec::new();
     while source.read_records(1 << 16, Some(&mut levels), None, &mut values)?.0 > 0 {}
     target.typed::<T>().write_batch(&values, Some(&levels), None)?;
     target.close()
@@ -90,7 +92,8 @@ mod tests {
             let table = Table::new(schema, Vec::new()).unwrap();
             for file in &commit.files {
                 let mut reader = lake.open_rows(&commit.topic, file).unwrap();
-                let (mut rows, mut row) = (Vec::new(), Vec::new());
+                let mut rows = Vec::new();
+                let mut row = Vec::new();
                 while reader.read_row(&mut row).unwrap() {
                     rows.push(row.clone());
                 }

@@ -46,7 +46,10 @@ impl Table {
         }
         // The first value of an empty column decides its type, so the schema must change first.
         let filled_column = self.schema.empty_indices().iter().find(|index| cells[**index] != Cell::Null);
-        filled_column.map_or(Ok(()), |index| Err(InvalidRow::for_field(&columns[*index].name, "no type yet")))
+        if let Some(index) = filled_column {
+            return Err(InvalidRow::for_field(&columns[*index].name, "no type yet"));
+        }
+        Ok(())
     }
 
     #[inline(never)]

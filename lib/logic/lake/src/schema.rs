@@ -96,8 +96,8 @@ impl ColumnType {
         if is_text(self) && has_canonical_text(other) || is_text(other) && has_canonical_text(self) {
             return Some(Self::Text);
         }
-        let ((integer_digits, scale), (other_integer_digits, other_scale)) =
-            (self.digits()?, other.digits()?);
+        let (integer_digits, scale) = self.digits()?;
+        let (other_integer_digits, other_scale) = other.digits()?;
         Self::decimal_for_digits(integer_digits.max(other_integer_digits), scale.max(other_scale))
     }
 }
@@ -119,7 +119,7 @@ impl FromStr for ColumnType {
         if let Some((_, column_type)) = TYPE_NAMES.iter().find(|(name, _)| *name == text) {
             return Ok(*column_type);
         }
-        let decimal_arguments = text.strip_prefix("decimal(").and_then(|rest| rest.strip_suffix(')'));
+        let decimal_arguments = text.strip_circumfix("decimal(", ')');
         let digits = decimal_arguments
             .and_then(|decimal_arguments| decimal_arguments.split_once(','))
             .and_then(|(precision, scale)| {
@@ -235,7 +235,8 @@ impl Schema {
     /// Merges two schemas: this one's columns first, then the other's new ones. An empty column takes the
     /// other schema's type. Returns `None` if a column's two types have no common type.
     pub fn merged_with(&self, other: &Self) -> Option<Self> {
-        let (mut columns, mut empty_columns) = (self.columns.clone(), self.empty_columns());
+        let mut columns = self.columns.clone();
+        let mut empty_columns = self.empty_columns();
         for (other_index, other_column) in other.columns.iter().enumerate() {
             let is_other_empty = other.empty_indices.contains(&other_index);
             match self.position(&other_column.name) {
@@ -245,12 +246,15 @@ impl Schema {
                     empty_columns.retain(|name| *name != other_column.name);
                 }
                 Some(index) => {
-                    let (own_type, other_type) = (columns[index].data_type, other_column.data_type);
+                    let own_type = columns[index].data_type;
+                    let other_type = other_column.data_type;
                     columns[index].data_type =
                         own_type.changed_to(other_type).or_else(|| other_type.changed_to(own_type))?;
                 }
                 None => {
-                    empty_columns.extend(is_other_empty.then(|| other_column.name.clone()));
+                    if is_other_empty {
+                        empty_columns.push(other_column.name.clone());
+                    }
                     columns.push(other_column.clone());
                 }
             }
@@ -518,7 +522,9 @@ mod tests {
 
     fn infer(rows: &[&str]) -> String {
         let mut sampler = SchemaSampler::default();
-        rows.iter().for_each(|row| sampler.add_row(row.as_bytes()).unwrap());
+        for row in rows.iter() {
+            sampler.add_row(row.as_bytes()).unwrap();
+        }
         serde_json::to_string(&sampler.schema().unwrap()).unwrap()
     }
 

@@ -81,7 +81,8 @@ impl Snapshot {
         let first_index = replaced.map(|logged| logged.first_index).min().unwrap_or(self.files.len());
 
         self.indices.insert(file.file.clone(), self.files.len());
-        let (topic, file) = (topic.to_owned(), file.clone());
+        let topic = topic.to_owned();
+        let file = file.clone();
         self.files.push(LoggedFile { topic, file, committed_at_ms, state: FileState::Live, first_index });
     }
 

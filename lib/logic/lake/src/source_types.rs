@@ -23,7 +23,7 @@ pub struct SourceTypes {
 impl SourceTypes {
     /// Declares a column's type by its name, such as `int` or `decimal(8,2)`. An unknown type is ignored.
     pub fn declare(&mut self, column: &str, type_name: &str) {
-        let unbounded = type_name.starts_with("decimal").then_some(UNBOUNDED_DECIMAL);
+        let unbounded = if type_name.starts_with("decimal") { Some(UNBOUNDED_DECIMAL) } else { None };
         if let Some(column_type) = type_name.parse().ok().or(unbounded) {
             self.types.insert(column.to_owned(), column_type);
         }

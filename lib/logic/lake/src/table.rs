@@ -69,7 +69,8 @@ impl Table {
     /// # Errors
     /// Fails if Parquet encoding fails.
     pub fn encode<'a>(&self, rows: impl IntoIterator<Item = &'a [u8]>) -> Result<(Vec<u8>, u64)> {
-        let (parquet_schema, properties) = (Arc::clone(&self.parquet_schema), Arc::clone(&self.properties));
+        let parquet_schema = Arc::clone(&self.parquet_schema);
+        let properties = Arc::clone(&self.properties);
         let mut writer = SerializedFileWriter::new(Vec::new(), parquet_schema, properties)?;
         let mut buffer = RowGroupBuffer::new(&self.parquet_schema);
         for row in rows {

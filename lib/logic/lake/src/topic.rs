@@ -99,7 +99,8 @@ impl Topic {
         let decode = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
         let decoded_values =
             components.filter_map(|component| component.split_once('=')).map(|(_, value)| decode(value));
-        let decoded_values = decoded_values.map(|value| (value != NULL_PARTITION).then_some(value));
+        let decoded_values =
+            decoded_values.map(|value| if value == NULL_PARTITION { None } else { Some(value) });
         decoded_values.chain(std::iter::repeat(None)).take(self.partition_columns().len()).collect()
     }
 }
@@ -172,7 +173,8 @@ impl Lake {
     /// # Errors
     /// Fails if the file cannot be read or ends before the range does.
     pub fn read_range(&self, file: &str, range: Range<u64>) -> Result<Vec<u8>> {
-        let (start, end) = (range.start, range.end);
+        let start = range.start;
+        let end = range.end;
         let range_bytes = self.read_data_file(file, |name| self.store.read_range(name, range.clone()))?;
         if range_bytes.len() as u64 == end.saturating_sub(start) {
             return Ok(range_bytes);

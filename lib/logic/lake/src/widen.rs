@@ -83,7 +83,7 @@ impl NumberRange {
     /// digits or a double. If both do, the source's `declared` type decides, or else the number of places.
     /// A declared decimal never becomes a double.
     fn column_type(&self, current: ColumnType, declared: Option<ColumnType>) -> Option<ColumnType> {
-        let double = (!self.exceeds_double).then_some(ColumnType::Double);
+        let double = if self.exceeds_double { None } else { Some(ColumnType::Double) };
         if current == ColumnType::Double {
             return double;
         }
@@ -120,7 +120,7 @@ impl Schema {
     /// the user changes the schema.
     pub fn widened(&self, line: &[u8], fixed: &[&str]) -> Option<Self> {
         let widening = self.widening(line, fixed, &SourceTypes::default())?;
-        widening.outgrown.is_empty().then_some(widening.schema)
+        if widening.outgrown.is_empty() { Some(widening.schema) } else { None }
     }
 
     /// Returns the changes that make a row fit, as [`Schema::widened`] does, with the source's types. An
@@ -140,11 +140,12 @@ impl Schema {
                 columns.push(Column { name: name.into_owned(), data_type: first_type(value, declared) });
                 return;
             };
-            let (current, is_fixed) = (column.data_type, fixed.contains(&&*name));
+            let current = column.data_type;
+            let is_fixed = fixed.contains(&&*name);
             if let Some(index) = empty_columns.iter().position(|empty| *empty == name) {
                 empty_columns.remove(index);
                 if !is_fixed {
-                    let provisional = (current != ColumnType::Json).then_some(current);
+                    let provisional = if current == ColumnType::Json { None } else { Some(current) };
                     column.data_type = first_type(value, declared.or(provisional));
                     return;
                 }
@@ -171,7 +172,11 @@ impl Schema {
         })
         .ok()?;
         let schema = Self::new(columns).ok()?.with_empty_columns(&empty_columns);
-        (does_row_fit && (schema != *self || !outgrown.is_empty())).then_some(Widening { schema, outgrown })
+        if does_row_fit && (schema != *self || !outgrown.is_empty()) {
+            Some(Widening { schema, outgrown })
+        } else {
+            None
+        }
     }
 }
 

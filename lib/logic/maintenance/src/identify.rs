@@ -141,7 +141,8 @@ mod tests {
     fn lookup(domain: Option<&str>, requested: &str, registered: &[(&str, &str)]) -> String {
         let mut platform = platform::parse(PLATFORM).unwrap();
         platform.network.domain = domain.map(str::to_owned);
-        let (host, nodes) = (platform.host("w1").unwrap(), nodes(registered));
+        let host = platform.host("w1").unwrap();
+        let nodes = nodes(registered);
         let describe = |result: Result<Option<&Node>, Refusal>| match result {
             Ok(node) => node.map_or("none".into(), |node| node.metadata.name.clone()),
             Err(_) => "refused".to_owned(),

@@ -76,7 +76,8 @@ pub fn check_quorum_without(etcd: &EtcdState, id: u64) -> Result<Quorum, Refusal
     if quorum_after_removal.is_met() {
         return Ok(quorum_after_removal);
     }
-    let (alive, voters) = (quorum_after_removal.alive, quorum_after_removal.voters);
+    let alive = quorum_after_removal.alive;
+    let voters = quorum_after_removal.voters;
     Err(quorum_refusal(format!("without it {alive} of {voters} voters of etcd would be alive")))
 }
 

@@ -65,8 +65,10 @@ pub fn workload_name(pod: &Pod) -> Option<String> {
     let hash = pod.metadata.labels.get("pod-template-hash");
     let deployment = hash.and_then(|hash| name.strip_suffix(hash)?.strip_suffix('-'));
     let (kind, name) = deployment.map_or((kind, name), |name| ("Deployment", name));
-    (drain::is_evictable(pod) && !["Job", "PersistentVolumeClaim"].contains(&kind))
-        .then(|| format!("{}/{}/{name}", pod.metadata.namespace, kind.to_lowercase()))
+    if !drain::is_evictable(pod) || ["Job", "PersistentVolumeClaim"].contains(&kind) {
+        return None;
+    }
+    Some(format!("{}/{}/{name}", pod.metadata.namespace, kind.to_lowercase()))
 }
 
 /// The pods and volumes of a cluster, and its nodes.
@@ -110,7 +112,8 @@ impl Placement {
             self.workloads().iter().flat_map(|(name, pods)| judge_workload(name, pods)).collect();
         for volume in &self.volumes {
             points.extend(self.nodes.iter().find_map(|node| {
-                let (claim, host) = (volume.local_claim(node)?, node.metadata.name.clone());
+                let claim = volume.local_claim(node)?;
+                let host = node.metadata.name.clone();
                 let target = format!("{}/persistentvolumeclaim/{}", claim.namespace, claim.name);
                 let description = format!("the data of {target} is only on {host}");
                 Some(SinglePoint { kind: Kind::LocalVolume, host, target, description })

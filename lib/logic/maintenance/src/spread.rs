@@ -26,14 +26,17 @@ pub fn pods_to_evict<'a>(pods: &'a [Pod], returned: &[(&Node, SystemTime)]) -> V
 
 fn choose<'a>(replicas: &[&'a Pod], returned: &[(&Node, SystemTime)]) -> Option<&'a Pod> {
     let newest = *replicas.iter().max_by_key(|pod| (pod.metadata.created_at(), &pod.metadata.name))?;
-    let (created_at, node_name) = (newest.metadata.created_at()?, &newest.spec.node_name);
+    let created_at = newest.metadata.created_at()?;
+    let node_name = &newest.spec.node_name;
     let is_crowded =
         replicas.len() > 1 && replicas.iter().all(|pod| pod.spec.node_name == *node_name && is_serving(pod));
     let has_destination = returned.iter().any(|(node, returned_at)| {
         node.metadata.name != *node_name && *returned_at > created_at && newest.spec.allows(node)
     });
-    (is_crowded && has_destination && newest.spec.prefers_spreading() && is_safe_to_evict(newest))
-        .then_some(newest)
+    if !is_crowded || !has_destination || !newest.spec.prefers_spreading() || !is_safe_to_evict(newest) {
+        return None;
+    }
+    Some(newest)
 }
 
 fn is_serving(pod: &Pod) -> bool {

@@ -41,7 +41,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
         check_synchronized(machine, report);
         return;
     }
-    let timesyncd_unit = machine.unit_path(TIMESYNCD).filter(|_| !machine.is_masked(TIMESYNCD));
+    let timesyncd_unit = if machine.is_masked(TIMESYNCD) { None } else { machine.unit_path(TIMESYNCD) };
     let Some(unit) = timesyncd_unit else {
         if !machine.is_running() && machine.unit_path("sysinit.target").is_none() {
             let message = "no service synchronizes the clock, but this tree has no systemd";

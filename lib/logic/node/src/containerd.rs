@@ -30,7 +30,13 @@ impl ContainerdSupport {
 pub fn wanted_containerd(kubernetes_minor: u64, has_docker_repository: bool) -> Option<&'static str> {
     match ContainerdSupport::of(1, kubernetes_minor) {
         ContainerdSupport::Supported => None,
-        ContainerdSupport::Deprecated => has_docker_repository.then_some("2"),
+        ContainerdSupport::Deprecated => {
+            if has_docker_repository {
+                Some("2")
+            } else {
+                None
+            }
+        }
         ContainerdSupport::Removed => Some("2"),
     }
 }

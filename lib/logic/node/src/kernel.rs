@@ -48,9 +48,21 @@ impl LiveSettings for Kernel {
                 let area = areas.into_iter().find(|(area, _)| area == path);
                 area.map(|(_, priority)| format!("priority {priority}"))
             }
-            Some(("module", module)) => modules::is_active(&machine, module).then(|| "loaded".to_owned()),
+            Some(("module", module)) => {
+                if modules::is_active(&machine, module) {
+                    Some("loaded".to_owned())
+                } else {
+                    None
+                }
+            }
             Some(("nft", tables)) => nft::read_setting(tables).map_err(|error| setting_error(&error))?,
-            Some((_, unit)) => is_service_running(&machine, unit).then(|| "active".to_owned()),
+            Some((_, unit)) => {
+                if is_service_running(&machine, unit) {
+                    Some("active".to_owned())
+                } else {
+                    None
+                }
+            }
         })
     }
 

@@ -26,7 +26,8 @@ impl<'a> KubernetesUrl<'a> {
             return None;
         }
         text[path_start..].match_indices("1.").find_map(|(offset, _)| {
-            let (before, after) = (&text[..path_start + offset], &text[path_start + offset + 2..]);
+            let before = &text[..path_start + offset];
+            let after = &text[path_start + offset + 2..];
             let digit_count = after.bytes().take_while(u8::is_ascii_digit).count();
             if after[digit_count..].starts_with('.') {
                 return None;
@@ -34,12 +35,12 @@ impl<'a> KubernetesUrl<'a> {
             let minor = after[..digit_count].parse().ok()?;
             let words = words(before[path_start..].trim_end_matches('v'));
             let is_upstream_layout = words.ends_with(&["core".to_owned(), "stable".to_owned()]);
-            let base = before.rfind("/core").filter(|_| is_upstream_layout).map(|end| &text[..end]);
+            let base = if is_upstream_layout { before.rfind("/core").map(|end| &text[..end]) } else { None };
             let name = words.iter().rfind(|word| !FILLER_WORDS.contains(&word.as_str()));
             let is_named = name.is_some_and(|name| name == "kubernetes" || name == "k8s");
             let minor_start = before.len() + 2;
             let minor_span = minor_start..minor_start + digit_count;
-            (base.is_some() || is_named).then_some(Self { text, base, minor, minor_span })
+            if base.is_some() || is_named { Some(Self { text, base, minor, minor_span }) } else { None }
         })
     }
 

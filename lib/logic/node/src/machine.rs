@@ -112,7 +112,7 @@ impl Machine {
             let is_path = link_target.starts_with(['/', '.'])
                 && !link_target.contains(['\n', '\0'])
                 && link_target.contains('/');
-            is_path.then(|| link_target.into())
+            if is_path { Some(link_target.into()) } else { None }
         };
         fs::read_link(&resolved_path)
             .ok()

@@ -219,7 +219,8 @@ pub(crate) fn is_active(machine: &Machine, name: &str) -> bool {
 /// `blacklist` (modules-load.d(5)), and hardening guides recommend `install X /bin/true`. A file overrides
 /// those of the same name in later directories (modprobe.d(5)).
 fn blacklisted_modules(machine: &Machine) -> Result<Vec<(String, u32, String)>> {
-    let (mut entries, mut seen_files) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut seen_files = Vec::new();
     for directory in ["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"] {
         let directory = format!("{directory}/modprobe.d");
         for name in machine.list_with_extension(&directory, "conf") {

@@ -66,7 +66,7 @@ fn installed_kernels(machine: &Machine) -> Vec<InstalledKernel> {
             format!("/boot/vmlinux-{release}"),
             format!("/lib/modules/{release}/vmlinuz"),
         ];
-        let modules = (!has_images).then(|| format!("/lib/modules/{release}/kernel"));
+        let modules = if has_images { None } else { Some(format!("/lib/modules/{release}/kernel")) };
         let metadata =
             images.into_iter().chain(modules).find_map(|path| machine.resolve(&path)?.metadata().ok())?;
         // Package managers set the modification time to that of the build.
@@ -112,7 +112,10 @@ fn differing_versions(banner: &str, running: &str, dpkg_status: &str) -> Option<
     let names = [format!("linux-image-{running}"), format!("linux-image-{running}-unsigned")];
     let mut packages = conf::dpkg::parse_packages(dpkg_status);
     let package = packages.find(|package| package.is_installed && names.contains(&package.name))?;
-    (package.version != current).then(|| (current.to_owned(), package.version))
+    if package.version == current {
+        return None;
+    }
+    Some((current.to_owned(), package.version))
 }
 
 /// Returns the flavour: `cloud-amd64` of `6.1.0-28-cloud-amd64`, `rt` of `5.14.0-503.el9.x86_64+rt`.

@@ -224,7 +224,8 @@ fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
         } else if let Some((key, value)) = trimmed_line.split_once('=')
             && let Some((_, is_swap, _)) = sections.last_mut()
         {
-            let (key, value) = (key.trim(), value.trim());
+            let key = key.trim();
+            let value = value.trim();
             *is_swap &= !(key == "mount-point" || (key == "fs-type" && value != "swap"));
         }
         if let Some((_, _, lines)) = sections.last_mut() {
@@ -246,8 +247,11 @@ fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
 fn check_services(machine: &Machine, report: &mut InspectionReport) {
     for service in SWAP_SERVICES {
         let script = format!("/etc/init.d/{}", service.trim_end_matches(".service"));
-        let path = machine.unit_path(service).or_else(|| machine.exists(&script).then_some(script));
-        if let Some(path) = path.filter(|_| !machine.is_masked(service)) {
+        let path =
+            machine.unit_path(service).or_else(|| if machine.exists(&script) { Some(script) } else { None });
+        if !machine.is_masked(service)
+            && let Some(path) = path
+        {
             report
                 .fail_fixable("swap-service", "the service creates swap at boot")
                 .file(&path)
@@ -350,10 +354,11 @@ fn unescape_octal(path: &str) -> String {
     let mut path_bytes = Vec::new();
     let mut remaining_bytes = path.as_bytes();
     while let [first, tail @ ..] = remaining_bytes {
-        let octal = remaining_bytes
-            .get(1..4)
-            .filter(|_| *first == b'\\')
-            .and_then(|digits| str::from_utf8(digits).ok());
+        let octal = if *first == b'\\' {
+            remaining_bytes.get(1..4).and_then(|digits| str::from_utf8(digits).ok())
+        } else {
+            None
+        };
         match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
             Some(byte) => (path_bytes.push(byte), remaining_bytes = &remaining_bytes[4..]),
             None => (path_bytes.push(*first), remaining_bytes = tail),

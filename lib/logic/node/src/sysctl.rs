@@ -124,8 +124,8 @@ fn required_tunables(requirements: &Requirements) -> Vec<Tunable> {
 /// kernel ignores advertisements once forwarding is on.
 fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Requirements) -> Vec<Tunable> {
     let interface = |key: &str| {
-        let name = key.strip_prefix("net/ipv6/conf/")?.strip_suffix("/accept_ra")?;
-        (!name.contains(['/', '*', '?'])).then(|| name.to_owned())
+        let name = key.strip_circumfix("net/ipv6/conf/", "/accept_ra")?;
+        if name.contains(['/', '*', '?']) { None } else { Some(name.to_owned()) }
     };
     let configured_interfaces = files
         .assignments

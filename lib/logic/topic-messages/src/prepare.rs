@@ -140,7 +140,10 @@ impl RecordPreparer {
     }
 
     fn is_truncate(&self, record: &ProducerRecord) -> bool {
-        let Some(value) = record.value.as_deref().filter(|_| self.has_own_keys) else { return false };
+        if !self.has_own_keys {
+            return false;
+        }
+        let Some(value) = record.value.as_deref() else { return false };
         // The search for the operation's letter saves parsing most values.
         let may_be_truncate =
             value.starts_with(b"{") && str::from_utf8(value).is_ok_and(|json| json.contains("\"t\""));
@@ -194,7 +197,8 @@ impl RecordPreparer {
         let (Some(old_key), Some(change), Some(update)) =
             (old_key.filter(|old_key| *old_key != key), change, &record.value)
         else {
-            (record.partition, record.key) = (partition, key.map(Cow::Owned));
+            record.partition = partition;
+            record.key = key.map(Cow::Owned);
             record.headers.extend(headers);
             return Ok(Delivery::Single);
         };
@@ -213,8 +217,9 @@ impl RecordPreparer {
         };
         let old_key_header = self.key_header(key_change::OLD_KEY_HEADER, &old_values);
         record.headers.extend(headers.into_iter().chain([old_key_header]));
-        (record.partition, record.key, record.value) =
-            (partition, key.map(Cow::Owned), Some(Cow::Owned(insert)));
+        record.partition = partition;
+        record.key = key.map(Cow::Owned);
+        record.value = Some(Cow::Owned(insert));
         Ok(Delivery::KeyChange(Box::new(delete)))
     }
 

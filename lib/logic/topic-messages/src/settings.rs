@@ -37,7 +37,8 @@ pub fn check_source_key(
     if !columns.is_former_key(key_paths) {
         return Ok(());
     }
-    let (old_key, key) = (key_paths.join(", "), columns.key.join(","));
+    let old_key = key_paths.join(", ");
+    let key = columns.key.join(",");
     let reason = format!(
         "schema_changed: ({old_key}) is no longer the key of the source, so its copies would lose rows"
     );

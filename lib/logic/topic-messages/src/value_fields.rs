@@ -32,8 +32,10 @@ pub(crate) struct FoundFields<'a> {
 impl FieldFinder {
     /// Creates a finder for paths that have been validated.
     pub(crate) fn new<'a>(paths: impl IntoIterator<Item = &'a String>) -> Self {
-        let (mut selector, mut row_selector) = (FieldSelector::new(), FieldSelector::new());
-        let (mut slots, mut has_envelope_path) = (Vec::new(), false);
+        let mut selector = FieldSelector::new();
+        let mut row_selector = FieldSelector::new();
+        let mut slots = Vec::new();
+        let mut has_envelope_path = false;
         for path in paths {
             let segments = ndjson::path_segments(path).unwrap_or_default();
             let segments: Vec<_> = segments.iter().map(String::as_str).collect();
@@ -74,14 +76,15 @@ impl FieldFinder {
                     .iter_mut()
                     .zip(self.find_in_row(row))
                     .filter(|(value, _)| **value == Value::Missing);
-                missing.for_each(|(value, row_value)| *value = row_value);
+                for (value, row_value) in missing {
+                    *value = row_value;
+                }
             }
             // A flattened change has a placeholder for a long value that it has not changed.
             let has_placeholder = values.iter().any(|value| change::is_unavailable(*value));
-            values
-                .iter_mut()
-                .filter(|value| change::is_unavailable(**value))
-                .for_each(|value| *value = Value::Missing);
+            for value in values.iter_mut().filter(|value| change::is_unavailable(**value)) {
+                *value = Value::Missing;
+            }
             return Ok(FoundFields { values, has_placeholder, ..FoundFields::default() });
         };
         let mut before = change.before.map_or_default(|row| self.find_in_row(row));
@@ -93,7 +96,9 @@ impl FieldFinder {
             // Debezium also writes null for the columns of an old row that it does not know.
             let unknown_values =
                 before.iter_mut().filter(|value| !change.is_native && **value == Value::Null);
-            unknown_values.for_each(|value| *value = Value::Missing);
+            for value in unknown_values {
+                *value = Value::Missing;
+            }
             old_values.clone_from(&values);
             overlay(&mut old_values, &before);
         }
@@ -125,7 +130,9 @@ impl FieldFinder {
 
 /// Returns the row in Kafka Connect's `{schema, payload}`.
 fn connect_payload(value: &[u8]) -> Option<&str> {
-    let (mut row, mut has_schema, mut field_count) = (None, false, 0);
+    let mut row = None;
+    let mut has_schema = false;
+    let mut field_count = 0;
     ndjson::for_each_field(value, |name, value| {
         field_count += 1;
         match (name.as_plain_str(), value) {
@@ -135,7 +142,7 @@ fn connect_payload(value: &[u8]) -> Option<&str> {
         }
     })
     .ok()?;
-    row.filter(|_| has_schema && field_count == 2)
+    if has_schema && field_count == 2 { row } else { None }
 }
 
 /// Replaces values by those that a row has.

@@ -47,7 +47,7 @@ impl Metric {
         Self {
             name: name.to_owned(),
             value,
-            unit: (!unit.is_empty()).then(|| unit.to_owned()),
+            unit: if unit.is_empty() { None } else { Some(unit.to_owned()) },
             labels: labels.into_iter().map(|(label, text)| (label.to_owned(), text)).collect(),
             ..Self::default()
         }
@@ -55,8 +55,9 @@ impl Metric {
 
     /// Returns the hardware's verdict on the component. An empty slot has none, whatever health it reports.
     pub fn verdict(&self) -> Option<Health> {
-        let part_health = || self.value.filter(|_| self.name == PART_HEALTH).and_then(Health::from_value);
-        self.health.or_else(part_health).filter(|_| self.state.as_deref() != Some("absent"))
+        let part_health =
+            || if self.name == PART_HEALTH { self.value.and_then(Health::from_value) } else { None };
+        if self.state.as_deref() == Some("absent") { None } else { self.health.or_else(part_health) }
     }
 
     /// Whether the metric lacks a value for a harmless reason: the component is absent, off or does not
@@ -69,7 +70,10 @@ impl Metric {
 
     /// Returns a reading's health as a `part_health` metric, for consumers that store only numbers.
     pub fn sensor_health(&self) -> Option<Self> {
-        let health = self.verdict().filter(|_| self.name != PART_HEALTH && !self.is_inactive())?;
+        if self.name == PART_HEALTH || self.is_inactive() {
+            return None;
+        }
+        let health = self.verdict()?;
         let mut metric = Self {
             name: PART_HEALTH.to_owned(),
             value: Some(health.value()),
@@ -158,17 +162,21 @@ impl Thresholds {
     pub fn from_device(name: &str, numbers: [Option<f64>; 6]) -> Option<Self> {
         let mut numbers = numbers.map(|number| number.filter(|number| !is_placeholder(name, *number)));
         let (lower, upper) = numbers.split_at_mut(3);
-        upper.iter_mut().for_each(|limit| *limit = limit.filter(|limit| *limit != 0.0));
+        for limit in upper.iter_mut() {
+            *limit = limit.filter(|limit| *limit != 0.0);
+        }
         // Zero is a real limit only below a temperature's upper one.
         if !name.ends_with("_celsius") || upper.iter().all(Option::is_none) {
-            lower.iter_mut().for_each(|limit| *limit = limit.filter(|limit| *limit != 0.0));
+            for limit in lower.iter_mut() {
+                *limit = limit.filter(|limit| *limit != 0.0);
+            }
         }
         let has_overlap = lower.iter().flatten().any(|low| upper.iter().flatten().any(|high| low >= high));
         let [lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal] =
             numbers;
         let limits =
             Self { lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal };
-        (!has_overlap && limits != Self::default()).then_some(limits)
+        if !has_overlap && limits != Self::default() { Some(limits) } else { None }
     }
 
     /// Returns the name and value of each threshold that exists.

@@ -98,7 +98,13 @@ impl KnownParts {
                 // Most BMCs see neither drives nor fans while the machine is off.
                 _ if seen.is_powered_off => None,
                 Some(_) => Some(true),
-                None => was_covered(id, &part.kind).then_some(true),
+                None => {
+                    if was_covered(id, &part.kind) {
+                        Some(true)
+                    } else {
+                        None
+                    }
+                }
             };
             let is_missing = is_missing.or(part.is_missing.then_some(true));
             let has_returned = part.is_missing && is_missing == Some(false);
@@ -120,7 +126,9 @@ impl KnownParts {
                 parts.retain(|_, part| {
                     let name = format!("{target}/{}", part.name);
                     let is_selected = part.is_missing && (selector == name || selector == target);
-                    forgotten.extend(is_selected.then_some(name));
+                    if is_selected {
+                        forgotten.push(name);
+                    }
                     !is_selected
                 });
             }
@@ -141,7 +149,7 @@ mod tests {
     use super::*;
 
     fn part(kind: &str, id: &str, state: &str) -> Metric {
-        let value = (state == "enabled").then_some(0.0);
+        let value = if state == "enabled" { Some(0.0) } else { None };
         let labels = [("id", id.to_owned()), ("part", kind.to_owned())];
         Metric { state: Some(state.to_owned()), ..Metric::new(PART_HEALTH, value, "", labels) }
     }
@@ -158,7 +166,9 @@ mod tests {
     }
 
     fn values(parts: &mut KnownParts, metrics: &[Metric], scrape: &Scrape) -> Vec<Option<f64>> {
-        metrics.iter().for_each(|metric| parts.observe(metric));
+        for metric in metrics {
+            parts.observe(metric);
+        }
         parts.finish_scrape(scrape).iter().map(|presence| presence.metric.value).collect()
     }
 

@@ -31,7 +31,7 @@ impl KeyBound {
         json.parse()
             .ok()
             .map(Self::Int)
-            .or_else(|| Some(Self::Uuid(json.strip_prefix('"')?.strip_suffix('"')?.to_owned())))
+            .or_else(|| Some(Self::Uuid(json.strip_circumfix('"', '"')?.to_owned())))
     }
 }
 
@@ -40,8 +40,11 @@ impl KeyRange {
     pub fn whole(table: &SourceColumns) -> Option<Self> {
         let column = table.key.first()?;
         let is_uuid = table.logical_types.get(column).is_some_and(|logical| logical == "uuid");
-        (is_uuid || table.type_of(column) == Some("int"))
-            .then(|| Self { column: column.clone(), ..Self::default() })
+        if is_uuid || table.type_of(column) == Some("int") {
+            Some(Self { column: column.clone(), ..Self::default() })
+        } else {
+            None
+        }
     }
 
     /// Returns the range of all rows after this one, if there can be any.

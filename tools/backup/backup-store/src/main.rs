@@ -222,7 +222,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::List(options) => {
             let (platform, _, store) = options.open()?;
             let backups = store.list(&platform.cluster.name)?;
-            backups.iter().try_for_each(|backup| out.emit(backup))?;
+            for backup in &backups {
+                out.emit(backup)?;
+            }
             return Ok(Answer::from(!backups.is_empty()));
         }
         Command::Fetch { from, identity, out: target, store } => {
@@ -270,5 +272,8 @@ fn fetch(
     let mut content = identities.decrypt(encrypted).invalid(&context)?;
     std::io::copy(&mut content, &mut archive.file()).context(&context)?;
     archive.commit().context("saving the backup")?;
-    backup.iter().try_for_each(|backup| out.emit(backup))
+    for backup in &backup {
+        out.emit(backup)?;
+    }
+    Ok(())
 }

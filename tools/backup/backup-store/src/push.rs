@@ -18,7 +18,8 @@ use crate::store::{self, Store};
 const MARKER: &str = ".offsite";
 
 pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &mut Out) -> Result<()> {
-    let (cluster, dir) = (&platform.cluster.name, PathBuf::from(&platform.cluster.backup.dir));
+    let cluster = &platform.cluster.name;
+    let dir = PathBuf::from(&platform.cluster.backup.dir);
     let marker = dir.join(MARKER);
     let _lock = Lock::acquire_blocking(&marker.with_extension("lock")).context("locking the backups")?;
     if let Store::Directory(path) = store {
@@ -34,7 +35,9 @@ pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &m
         let recipients = Recipients::read(&offsite.recipients_file)?;
         let (encrypted, sha256) = encrypt(&path, &recipients, &dir)?;
         // A run that was killed has taken the key for the verification of its copy along.
-        same.iter().try_for_each(|unverified| store.remove(&unverified.name))?;
+        for unverified in &same {
+            store.remove(&unverified.name)?;
+        }
         backup.size_bytes = encrypted.metadata().context("encrypting")?.len();
         store.write(&name, &encrypted)?;
         drop(encrypted);
@@ -52,7 +55,8 @@ pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &m
 
 /// Control planes may share the directory. Hidden files are still being written.
 fn newest_archive(dir: &Path) -> Result<(PathBuf, Metadata)> {
-    let (host, context) = (cli::host_name(None)?, format!("reading {}", dir.display()));
+    let host = cli::host_name(None)?;
+    let context = format!("reading {}", dir.display());
     let entries = fs::read_dir(dir).context(&context)?.flatten();
     let paths = entries
         .filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
@@ -82,7 +86,8 @@ fn encrypt(path: &Path, recipients: &Recipients, temp_dir: &Path) -> Result<(Fil
     if hash(archive.snapshot_range.start, archive.snapshot_range.end)? != archive.snapshot_sha256 {
         return Err(Error::invalid(context, "etcd.db does not match its checksum"));
     }
-    let (sha256, encrypted) = (hash(0, u64::MAX)?, tempfile::tempfile_in(temp_dir).context(&context)?);
+    let sha256 = hash(0, u64::MAX)?;
+    let encrypted = tempfile::tempfile_in(temp_dir).context(&context)?;
     file.rewind().and_then(|()| recipients.encrypt(file, &encrypted)).context(context)?;
     Ok((encrypted, sha256))
 }

@@ -37,7 +37,9 @@ impl Store {
             aws::CredentialsProvider::from_keys(login.user.as_deref().unwrap_or_default(), &secret_key);
         let mut http = args.tls.client_options(&args.proxy)?;
         http.connect_timeout = Some(CONNECT_TIMEOUT);
-        if let Some(path) = login.ca_file.as_ref().filter(|_| !args.tls.has_trust()) {
+        if !args.tls.has_trust()
+            && let Some(path) = &login.ca_file
+        {
             http.trust = Trust::ca_file(path.as_ref()).context(context)?;
         }
         let endpoint = offsite.endpoint.clone();

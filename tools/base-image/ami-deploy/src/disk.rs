@@ -88,7 +88,7 @@ pub(crate) fn orphaned_root_device<'a>(
         None => ["/dev/xvda", "/dev/sda1"].contains(device),
     };
     let old_root = devices.iter().copied().find(is_old_root)?;
-    (!devices.contains(&new_root)).then_some((old_root, new_root))
+    if devices.contains(&new_root) { None } else { Some((old_root, new_root)) }
 }
 
 /// Returns the devices that the template wants unencrypted, although the image's snapshot is encrypted.

@@ -30,8 +30,8 @@ pub(crate) struct Fleet {
 
 impl Fleet {
     pub(crate) fn new(account: &AccountArgs, run_context: &RunContext, is_undo: bool) -> cli::Result<Self> {
-        let (ec2, autoscaling) =
-            (account.client(aws::EC2, run_context)?, account.client(aws::AUTOSCALING, run_context)?);
+        let ec2 = account.client(aws::EC2, run_context)?;
+        let autoscaling = account.client(aws::AUTOSCALING, run_context)?;
         Ok(Self { ec2, autoscaling, is_undo, templates: BTreeMap::new(), group_templates: BTreeMap::new() })
     }
 
@@ -181,7 +181,7 @@ impl ObjectServer for Fleet {
                 let object = change.object.clone().unwrap_or_default();
                 let no_image = || Error::invalid(format!("changing {}", change.name), "no image is recorded");
                 let image = object["image"].as_str().ok_or_else(no_image);
-                let restored_version = object["version"].as_str().filter(|_| self.is_undo);
+                let restored_version = if self.is_undo { object["version"].as_str() } else { None };
                 match prefix {
                     "template/" => self.update_template(name, image?, restored_version)?,
                     "group/" => self.update_group(name, image?, restored_version)?,

@@ -127,7 +127,10 @@ fn check_platform(name: &str, image: &Image, old_image: &Image) -> Option<Findin
         Some(platform) if platform.eq_ignore_ascii_case("windows") => "Windows",
         _ => "Linux",
     });
-    (new != old).then(|| PLATFORM_RULE.pass_if(name, false).with_current(new).with_expected(old))
+    if new == old {
+        return None;
+    }
+    Some(PLATFORM_RULE.pass_if(name, false).with_current(new).with_expected(old))
 }
 
 /// Reports an image that is not available, or is deprecated at the RFC 3339 time `now`.

@@ -67,7 +67,13 @@ impl InstanceType {
                     &self.supported_virtualization_types,
                 )
             })
-            .or_else(|| lacks_ena.then(|| BOOT_RULE.pass_if(target, false).with_current("no ENA support")))?;
+            .or_else(|| {
+                if lacks_ena {
+                    Some(BOOT_RULE.pass_if(target, false).with_current("no ENA support"))
+                } else {
+                    None
+                }
+            })?;
         Some(Finding { why: format!("{}: {}", finding.why, self.name), ..finding })
     }
 }

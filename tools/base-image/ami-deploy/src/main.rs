@@ -189,7 +189,8 @@ impl DeployArgs {
         }
         for name in &self.group {
             let group = fleet.group(name)?;
-            if let Some(owner) = group.owner.as_ref().filter(|_| group.is_pinned())
+            if group.is_pinned()
+                && let Some(owner) = &group.owner
                 && fleet.group_version(&group)?.image() != self.image
             {
                 findings.push(OWNER_RULE.pass_if(name, false).with_current(owner));
@@ -271,10 +272,8 @@ fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
     for name in &deploy.group {
         let refresh = fleet.newest_refresh(name)?;
         let counts_by_image = fleet.instances_by_image(name)?;
-        let (instance_count, updated_count) = (
-            counts_by_image.values().sum::<usize>(),
-            counts_by_image.get(&deploy.image).copied().unwrap_or(0),
-        );
+        let instance_count = counts_by_image.values().sum::<usize>();
+        let updated_count = counts_by_image.get(&deploy.image).copied().unwrap_or(0);
         let is_done = instance_count == updated_count
             && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::is_running);
         let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));

@@ -24,7 +24,10 @@ pub(crate) struct InstanceRefresh {
 impl InstanceRefresh {
     /// Returns the failure to report for a finished refresh of `group`; `None` if it succeeded.
     fn failure(&self, group: &str) -> Option<RefusedChange> {
-        (self.status != "Successful").then(|| RefusedChange {
+        if self.status == "Successful" {
+            return None;
+        }
+        Some(RefusedChange {
             name: format!("machines/{group}"),
             reason: self.to_string(),
             fix: Some("see why machines do not become healthy, then apply again, or undo".to_owned()),

@@ -53,7 +53,8 @@ impl LaunchTemplateVersion {
         if self.number.parse::<u64>().ok() <= default.number.parse::<u64>().ok() {
             return Vec::new();
         }
-        let (newer_settings, older_settings) = (without_image(&self.data), without_image(&default.data));
+        let newer_settings = without_image(&self.data);
+        let older_settings = without_image(&default.data);
         let names: BTreeSet<_> = newer_settings.keys().chain(older_settings.keys()).collect();
         names
             .into_iter()

@@ -80,7 +80,8 @@ impl Checker<'_> {
         let Some(location) = declared_base.location else {
             // Labels are inherited from the base, so only an annotation reliably describes the image itself.
             if annotated_base.is_some_and(|name| name == SCRATCH) {
-                (record.state, record.why) = (BaseState::Current, "it is built from scratch".into());
+                record.state = BaseState::Current;
+                record.why = "it is built from scratch".into();
             }
             return Ok(record);
         };
@@ -153,7 +154,7 @@ impl Checker<'_> {
             return DeclaredBase {
                 location: Some(location.clone()),
                 name: Some(name),
-                digest: digest.filter(|_| is_same_base),
+                digest: if is_same_base { digest } else { None },
                 missing_reason: "",
             };
         }

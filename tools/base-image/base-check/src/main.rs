@@ -90,7 +90,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cache_dir: args.cache.as_deref(),
         base_cache: HashMap::new(),
     };
-    let (mut checked_images, mut errors) = (Vec::new(), Vec::new());
+    let mut checked_images = Vec::new();
+    let mut errors = Vec::new();
     for location in &args.images {
         match checker.check(location) {
             Ok(image) => checked_images.push(image),
@@ -106,7 +107,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let records: Vec<_> =
         rank_for_rebuild(checked_images).into_iter().flat_map(|image| image.records).collect();
-    records.iter().try_for_each(|record| out.emit(record))?;
+    for record in &records {
+        out.emit(record)?;
+    }
     if errors.len() == args.images.len() {
         // Prefer a retryable error: a retry is worthwhile if it may help for any image.
         let index = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);

@@ -37,8 +37,9 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
         for image in dependent_indexes {
             let current_records =
                 images[*image].records.iter_mut().filter(|record| record.state == BaseState::Current);
-            current_records
-                .for_each(|record| (record.state, record.why) = (BaseState::Stale, reason.clone()));
+            for record in current_records {
+                (record.state, record.why) = (BaseState::Stale, reason.clone());
+            }
         }
     }
     let sort_key = |(index, image): (usize, &CheckedImage)| {
@@ -58,7 +59,9 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
     let ranks = (1..).zip(&mut sorted_images).take_while(|(_, (key, _))| key.0 == BaseState::Stale);
     for (rank, (_, image)) in ranks {
         let stale_records = image.records.iter_mut().filter(|record| record.state == BaseState::Stale);
-        stale_records.for_each(|record| record.rebuild_rank = Some(rank));
+        for record in stale_records {
+            record.rebuild_rank = Some(rank);
+        }
     }
     sorted_images.into_iter().map(|(_, image)| image).collect()
 }
@@ -66,7 +69,8 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
 /// Returns, for each image, the indexes of the images that are built on it, directly or indirectly.
 fn transitive_dependents(images: &[CheckedImage]) -> Vec<BTreeSet<usize>> {
     let dependents_of = |base: usize| {
-        let (mut dependents, mut unvisited_indexes) = (BTreeSet::new(), vec![base]);
+        let mut dependents = BTreeSet::new();
+        let mut unvisited_indexes = vec![base];
         while let Some(parent) = unvisited_indexes.pop() {
             for (index, image) in images.iter().enumerate() {
                 if index != base && image.has_base(&images[parent]) && dependents.insert(index) {

@@ -9,16 +9,21 @@ use version::Scheme;
 
 /// Returns the packages that a rebuild would update, sorted by type and name.
 pub(crate) fn updates(image: &[Package], base: &[Package]) -> Vec<PackageUpdate> {
-    let (installed_versions, base_versions) = (unique_versions(image), unique_versions(base));
+    let installed_versions = unique_versions(image);
+    let base_versions = unique_versions(base);
     let find_update = |((kind, name), before): (&(PackageType, &str), &&str)| {
         let base_version = *base_versions.get(&(*kind, *name))?;
         let is_newer = Scheme::for_package_type(*kind).compare(before, base_version).ok()? == Ordering::Less;
-        is_newer.then(|| PackageUpdate {
-            kind: *kind,
-            name: (*name).to_owned(),
-            before: (*before).to_owned(),
-            after: base_version.to_owned(),
-        })
+        if is_newer {
+            Some(PackageUpdate {
+                kind: *kind,
+                name: (*name).to_owned(),
+                before: (*before).to_owned(),
+                after: base_version.to_owned(),
+            })
+        } else {
+            None
+        }
     };
     installed_versions.iter().filter_map(find_update).collect()
 }

@@ -60,10 +60,8 @@ pub(crate) fn with_controller<T>(
     run: &RunContext,
     work: impl FnOnce(Controller) -> Result<T>,
 ) -> Result<T> {
-    let (name, shared) = (
-        &format!("asking the BMC of {}", host.name),
-        platform.logins.get("bmc").cloned().unwrap_or_default(),
-    );
+    let name = &format!("asking the BMC of {}", host.name);
+    let shared = platform.logins.get("bmc").cloned().unwrap_or_default();
     let bmc = host
         .bmc
         .as_ref()
@@ -78,12 +76,12 @@ pub(crate) fn with_controller<T>(
         .or(shared.user)
         .zip(bmc.password.clone().or(shared.password))
         .ok_or_else(no_login)?;
-    let (password, address, scope) = (
-        cli::read_secret(&password.parse().map_err(|reason: String| Error::invalid(name, reason))?)?,
-        bmc.address.to_string(),
-        Scope { name, run },
-    );
-    let (deadline, stop) = (run.deadline, Arc::clone(&run.stop));
+    let password =
+        cli::read_secret(&password.parse().map_err(|reason: String| Error::invalid(name, reason))?)?;
+    let address = bmc.address.to_string();
+    let scope = Scope { name, run };
+    let deadline = run.deadline;
+    let stop = Arc::clone(&run.stop);
     if bmc.kind == BmcKind::Ipmi {
         let options = ipmi::SessionOptions {
             user,

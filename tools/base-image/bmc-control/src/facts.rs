@@ -8,9 +8,9 @@ use crate::server::Server;
 
 /// Many BMCs list no parts while the machine is off, so a failure is only a warning.
 pub(crate) fn describe(server: &Server) -> Machine {
-    let (system, text) = (server.system(), |value: &Value| {
-        value.as_str().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
-    });
+    let system = server.system();
+    let text =
+        |value: &Value| value.as_str().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
     let members = |name: &str, link: &Option<Link>| {
         server
             .members::<Value>(link.as_ref())

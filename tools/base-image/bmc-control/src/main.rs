@@ -167,11 +167,11 @@ impl Changes<'_> {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (is_plan, Command::Plan(args) | Command::Apply(args)) =
-        (matches!(args.command, Command::Plan(_)), &args.command);
+    let is_plan = matches!(args.command, Command::Plan(_));
+    let (Command::Plan(args) | Command::Apply(args)) = &args.command;
     let invalid = |reason: &str| Error::invalid("reading arguments", reason);
-    let (platform, context) =
-        (&args.file.parse_with_secrets(platform::parse)?, &RunContext::with_timeout(*args.timeout)?);
+    let platform = &args.file.parse_with_secrets(platform::parse)?;
+    let context = &RunContext::with_timeout(*args.timeout)?;
     let host = args
         .host
         .as_ref()

@@ -69,12 +69,16 @@ pub(crate) fn run(
     if hosts.is_empty() {
         return Err(Error::invalid("reading the platform document", "no host has the key bmc"));
     }
-    let (mut machines, mut findings, mut failure) = (Vec::new(), Vec::new(), None);
+    let mut machines = Vec::new();
+    let mut findings = Vec::new();
+    let mut failure = None;
     for host in hosts {
         match identify(platform, host, context) {
             Ok(Ok(machine)) => {
                 out.emit(&machine)?;
-                machines.extend(host.uuid.is_none().then_some(machine));
+                if host.uuid.is_none() {
+                    machines.push(machine);
+                }
             }
             Ok(Err(finding)) => findings.push(finding),
             Err(error) => {

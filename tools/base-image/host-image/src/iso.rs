@@ -30,9 +30,10 @@ fn write_files(root: &Path, files: impl IntoIterator<Item = (String, String)>) -
 
 /// Returns the host's image. An earlier one stays if it is current, since the host may be running it.
 pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Install) -> Result<HostImage> {
-    let (image, own_files) = (site.image_settings()?, settings::render(site, host, install)?);
-    let (directory, earlier) =
-        (image.directory.as_ref().map_or_else(|| site.directory.clone(), PathBuf::from), site.image(host)?);
+    let image = site.image_settings()?;
+    let own_files = settings::render(site, host, install)?;
+    let directory = image.directory.as_ref().map_or_else(|| site.directory.clone(), PathBuf::from);
+    let earlier = site.image(host)?;
     let record = |path: &Path| HostImage {
         host: host.name.clone(),
         path: path.display().to_string(),
@@ -49,8 +50,8 @@ pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Insta
         }
     }
     let id = uuid::Uuid::new_v4().simple().to_string();
-    let (path, label) =
-        (directory.join(format!("{}-{id}.iso", host.name)), format!("BAREPLANE_{:.8}", id.to_uppercase()));
+    let path = directory.join(format!("{}-{id}.iso", host.name));
+    let label = format!("BAREPLANE_{:.8}", id.to_uppercase());
     let context = format!("writing {}", path.display());
     let work = tempfile::tempdir_in(&site.directory).context(&context)?;
     let new = record(&path);

@@ -102,7 +102,8 @@ fn require(programs: &str) -> cli::Result<()> {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
     let site = &Site::new(platform, &args.file)?;
-    let (settings, hosts) = (system::Settings::new(site)?, site.hosts(&args.host)?);
+    let settings = system::Settings::new(site)?;
+    let hosts = site.hosts(&args.host)?;
     if let Some((host, _)) = hosts
         .iter()
         .find(|(host, _)| (host.ssh.user.as_ref(), host.ssh.port) != (Some(&settings.user), settings.port))

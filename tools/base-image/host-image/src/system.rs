@@ -33,8 +33,9 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn new(site: &Site) -> Result<Self> {
-        let (image, ssh, context) =
-            (site.image_settings()?, &site.platform.defaults.ssh, "reading host_image.authorized_keys");
+        let image = site.image_settings()?;
+        let ssh = &site.platform.defaults.ssh;
+        let context = "reading host_image.authorized_keys";
         let no_user = || {
             Error::invalid("reading the platform document", "the image needs a user")
                 .hint("add defaults: {ssh: {user: root}}, or another user with sudo: true")
@@ -48,10 +49,8 @@ impl Settings {
             return Err(Error::invalid(context, "expected only public keys of ssh")
                 .hint("name a file such as id_ed25519.pub"));
         }
-        let (mirror, security) = (
-            image.mirror.as_deref().unwrap_or("http://deb.debian.org/debian"),
-            image.security_mirror.as_deref().unwrap_or("http://deb.debian.org/debian-security"),
-        );
+        let mirror = image.mirror.as_deref().unwrap_or("http://deb.debian.org/debian");
+        let security = image.security_mirror.as_deref().unwrap_or("http://deb.debian.org/debian-security");
         Ok(Self {
             release: env!("CARGO_PKG_VERSION"),
             user,
@@ -133,9 +132,11 @@ pub(crate) fn build(
     crate::require(
         "mmdebstrap mkfs.vfat=dosfstools mcopy=mtools node-prep=bareplane-cluster img-sbom=bareplane-images os-audit=bareplane-base-image os-harden=bareplane-base-image",
     )?;
-    let (work, directory) = (site.directory.join("system.new"), site.directory.join("system"));
-    let (tree, audit_report, context) =
-        (work.join("tree"), work.join("audit.ndjson"), format!("writing {}", work.display()));
+    let work = site.directory.join("system.new");
+    let directory = site.directory.join("system");
+    let tree = work.join("tree");
+    let audit_report = work.join("audit.ndjson");
+    let context = format!("writing {}", work.display());
     // A build that was killed may have left /dev and /proc mounted there.
     run(Command::new("rm").args(["-rf", "--one-file-system", "--"]).arg(&work), b"")?;
     fs::create_dir(&work).context(&context)?;

@@ -28,8 +28,10 @@ fn refusal(host: &Host, check: &'static str, why: impl Into<String>, fix: impl I
 }
 
 fn check_uuid(host: &Host, reported: &str) -> Option<Finding> {
+    if host.has_uuid(reported) {
+        return None;
+    }
     let (why, fix) = match &host.uuid {
-        _ if host.has_uuid(reported) => return None,
         Some(_) => (
             "another machine has this host's address",
             "boot the image on the right machine; change uuid only if the machine was replaced",
@@ -60,8 +62,8 @@ fn choose_disk<'a>(request: &Request, survey: &'a Survey, name: &String) -> Resu
             .zip(survey.probes.get(&disk.path))
             .is_some_and(|(one, two)| one.identity == two.identity)
     };
-    let (content, is_ours) =
-        (survey.content(disk), disk.table_id.as_ref().is_some_and(|id| request.own_tables.contains(id)));
+    let content = survey.content(disk);
+    let is_ours = disk.table_id.as_ref().is_some_and(|id| request.own_tables.contains(id));
     match () {
         () if disk.transport.as_deref().is_some_and(|transport| NETWORK_TRANSPORTS.contains(&transport))
             || survey.disks().filter(is_second_path).count() > 1 =>
@@ -97,7 +99,8 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
     if let Some(finding) = check_uuid(host, &survey.uuid) {
         return (Vec::new(), vec![finding]);
     }
-    let (mut disks, mut findings) = (Vec::<&Device>::new(), Vec::new());
+    let mut disks = Vec::<&Device>::new();
+    let mut findings = Vec::new();
     if !survey.is_uefi {
         findings.push(refusal(
             host,
@@ -189,10 +192,8 @@ mod tests {
         let platform =
             platform::parse(include_str!("../../../../tests/fixtures/examples/platform.yaml")).unwrap();
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let (host, install) = (
-            &Host { uuid: Some(UUID.into()), ..platform.hosts[0].clone() },
-            &Install { disks: owned(disks), macs: owned(&["52:54"]), ..Install::default() },
-        );
+        let host = &Host { uuid: Some(UUID.into()), ..platform.hosts[0].clone() };
+        let install = &Install { disks: owned(disks), macs: owned(&["52:54"]), ..Install::default() };
         let survey = serde_json::from_value(facts).unwrap();
         let (disks, findings) = check(
             &Request {

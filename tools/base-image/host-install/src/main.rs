@@ -91,8 +91,8 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (is_plan, Command::Plan(args) | Command::Apply(args)) =
-        (matches!(args.command, Command::Plan(_)), &args.command);
+    let is_plan = matches!(args.command, Command::Plan(_));
+    let (Command::Plan(args) | Command::Apply(args)) = &args.command;
     let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
     let site = &Site::new(platform, &args.file)?;
     let (host, install) = site.hosts(std::slice::from_ref(&args.host))?[0];
@@ -102,17 +102,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             format!("{name} is not in install.disks of {}", host.name),
         ));
     }
-    let (settings_sha256, image) =
-        (&settings::digest(&settings::render(site, host, install)?), site.image(host)?);
+    let settings_sha256 = &settings::digest(&settings::render(site, host, install)?);
+    let image = site.image(host)?;
     let _lock = (image.is_some() && !is_plan)
         .then(|| files::Lock::acquire(&site.path(host, "lock")))
         .transpose()
         .context("waiting for another installation")?;
-    let (live, installed, earlier) = (
-        Login::new(site, host, System::Live)?,
-        Login::new(site, host, System::Installed)?,
-        site.installation(host)?,
-    );
+    let live = Login::new(site, host, System::Live)?;
+    let installed = Login::new(site, host, System::Installed)?;
+    let earlier = site.installation(host)?;
     let installer = Installer { site, host, live, installed, timeout: *args.timeout };
     let survey = if image.is_some() { Survey::of_live_system(&installer.live)? } else { None };
     let change = |target: String| Change {
@@ -131,8 +129,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 host.has_uuid(&survey.uuid) && survey.has_tables(&installation.table_ids)
             })
     };
-    if let Some(installation) =
-        earlier.as_ref().filter(is_written).filter(|_| survey.is_none() || args.erase.is_empty())
+    if let Some(installation) = earlier.as_ref().filter(is_written)
+        && (survey.is_none() || args.erase.is_empty())
     {
         out.emit(&change(format!("{}/boot", host.name)))?;
         return if is_plan {
@@ -166,7 +164,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if out.emit_findings(findings)? != Answer::Yes {
         return Ok(Answer::No);
     }
-    install.disks.iter().try_for_each(|disk| out.emit(&change(format!("{}/disk/{disk}", host.name))))?;
+    for disk in &install.disks {
+        out.emit(&change(format!("{}/disk/{disk}", host.name)))?;
+    }
     if is_plan {
         return Ok(Answer::No);
     }

@@ -33,7 +33,8 @@ impl Installer<'_> {
         image: &HostImage,
         out: &mut Out,
     ) -> Result<Installation> {
-        let (mut steps, earlier) = (StepReporter::new(out), self.site.installation(self.host)?);
+        let mut steps = StepReporter::new(out);
+        let earlier = self.site.installation(self.host)?;
         // A disk of an interrupted run keeps its ID, so that it stays ours if this one is interrupted too.
         let table_id = |disk: &&Device| {
             let own = disk.table_id.clone().filter(|id| {
@@ -79,8 +80,9 @@ impl Installer<'_> {
         live: Option<&Survey>,
         out: &mut Out,
     ) -> Result {
-        let (mut steps, name, deadline) =
-            (StepReporter::new(out), &self.host.name, Instant::now() + self.timeout);
+        let mut steps = StepReporter::new(out);
+        let name = &self.host.name;
+        let deadline = Instant::now() + self.timeout;
         let context = format!("booting {name}");
         self.installed.trust(&installation.host_key)?;
         if live.is_some() {

@@ -113,11 +113,11 @@ impl Survey {
             name: link.ifname.clone(),
             mac: link.permaddr.clone().or(link.address.clone()).unwrap_or_default(),
             // The link of an interface that is not in use cannot be known.
-            is_up: link
-                .flags
-                .iter()
-                .any(|flag| flag == "UP")
-                .then(|| link.flags.iter().any(|flag| flag == "LOWER_UP")),
+            is_up: if link.flags.iter().any(|flag| flag == "UP") {
+                Some(link.flags.iter().any(|flag| flag == "LOWER_UP"))
+            } else {
+                None
+            },
         })
     }
 

@@ -84,7 +84,8 @@ fn side_by_side<T: Send, R: Send>(
 ) -> cli::Result<Vec<R>> {
     std::thread::scope(|scope| {
         let run = |host| {
-            let (step, mut report) = (&step, Report::default());
+            let step = &step;
+            let mut report = Report::default();
             scope.spawn(move || (step(host, &mut report).unwrap_or_else(|error| report.fail(&error)), report))
         };
         let mut results = Vec::new();
@@ -98,8 +99,8 @@ fn side_by_side<T: Send, R: Send>(
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (is_plan, Command::Plan(args) | Command::Apply(args)) =
-        (matches!(args.command, Command::Plan(_)), &args.command);
+    let is_plan = matches!(args.command, Command::Plan(_));
+    let (Command::Plan(args) | Command::Apply(args)) = &args.command;
     let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
     let site = &Site::new(platform, &args.file)?;
     let hosts = site.hosts(&args.host)?;
@@ -115,7 +116,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             format!("{name} does not belong to exactly one of the hosts to install"),
         ));
     }
-    let (flow, mut all) = (Flow { site, args, is_plan }, Report::default());
+    let flow = Flow { site, args, is_plan };
+    let mut all = Report::default();
     let pending = side_by_side(hosts, &mut all, out, |(host, _), report| {
         Ok(flow.observe(host, report)?.map(|state| (host, state)))
     })?;

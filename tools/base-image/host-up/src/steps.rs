@@ -59,7 +59,9 @@ impl Report {
     pub(crate) fn print(&mut self, step: &Self, out: &mut Out) -> Result<()> {
         self.status =
             self.status.max(step.status).max(u8::from(!step.refusals.is_empty() || !step.changes.is_empty()));
-        step.changes.iter().try_for_each(|change| out.emit(change))?;
+        for change in &step.changes {
+            out.emit(change)?;
+        }
         out.write_rows(&step.lines)?;
         out.emit_findings(&step.refusals)?;
         out.flush()
@@ -101,7 +103,7 @@ impl Flow<'_> {
             self.site.installation(host)?.is_some_and(|installation| installation.phase == Phase::Written);
         if self.args.reboot.contains(&host.name) {
             report.refusals.extend(membership::check(self.site, host)?);
-            return Ok(report.refusals.is_empty().then_some(State::Unbooted));
+            return Ok(if report.refusals.is_empty() { Some(State::Unbooted) } else { None });
         }
         let is_ready =
             is_written || self.answers(host, System::Installed)? || self.answers(host, System::Live)?;
@@ -110,8 +112,9 @@ impl Flow<'_> {
 
     /// Returns whether the live system runs.
     pub(crate) fn boot(&self, host: &Host, report: &mut Report) -> Result<bool> {
-        let (name, image, deadline) =
-            (&host.name, self.site.image(host)?.unwrap_or_default(), Instant::now() + *self.args.timeout);
+        let name = &host.name;
+        let image = self.site.image(host)?.unwrap_or_default();
+        let deadline = Instant::now() + *self.args.timeout;
         if self.has_virtual_media(host) {
             // A plan builds no image.
             let url = image.url.unwrap_or_else(|| {
@@ -161,11 +164,14 @@ impl Flow<'_> {
     }
 
     pub(crate) fn install(&self, host: &Host, report: &mut Report) -> Result<()> {
-        let (name, image, is_live) =
-            (&host.name, self.site.image(host)?.unwrap_or_default(), self.answers(host, System::Live)?);
+        let name = &host.name;
+        let image = self.site.image(host)?.unwrap_or_default();
+        let is_live = self.answers(host, System::Live)?;
         // The live system runs from memory. With the image still there, the machine could boot it again.
-        if let Some(url) =
-            image.url.as_ref().filter(|_| is_live && !self.is_plan && self.has_virtual_media(host))
+        if is_live
+            && !self.is_plan
+            && self.has_virtual_media(host)
+            && let Some(url) = &image.url
             && !report.run(&self.command("bmc-control", &["apply", "eject", "--image", url], name))?
         {
             return Ok(());

@@ -117,7 +117,9 @@ impl Catalogue {
             if let Ok(service) = serde_json::from_str::<Service>(&catalogue_json) {
                 catalogue.add_aws_service(service);
             } else if let Ok(definitions) = serde_json::from_str::<Vec<ParliamentService>>(&catalogue_json) {
-                definitions.into_iter().for_each(|definition| catalogue.add_parliament_service(definition));
+                for definition in definitions {
+                    catalogue.add_parliament_service(definition);
+                }
             } else {
                 serde_json::from_str::<Value>(&catalogue_json).invalid(&context)?;
                 let hint = "https://servicereference.us-east-1.amazonaws.com has a file for every service";
@@ -166,14 +168,25 @@ impl Catalogue {
         match self.matching_actions(term) {
             Some(mut actions) => Some(actions.next().is_some()),
             // A missing service proves nothing unless the catalogue covers most services.
-            None => (self.services.len() > 100).then_some(false),
+            None => {
+                if self.services.len() > 100 {
+                    Some(false)
+                } else {
+                    None
+                }
+            }
         }
     }
 
     /// Returns whether any matching action supports resource-level permissions, or `None` if that is unknown.
     pub(crate) fn supports_resources(&self, term: &str) -> Option<bool> {
-        let wildcard_only =
-            || WILDCARD_ONLY_ACTIONS.iter().any(|action| pattern::covers(action, term)).then_some(false);
+        let wildcard_only = || {
+            if WILDCARD_ONLY_ACTIONS.iter().any(|action| pattern::covers(action, term)) {
+                Some(false)
+            } else {
+                None
+            }
+        };
         self.matching_actions(term)
             .map(|mut actions| actions.any(|action| action.supports_resources))
             .or_else(wildcard_only)

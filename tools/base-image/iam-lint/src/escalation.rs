@@ -340,7 +340,8 @@ mod tests {
     fn every_statement_that_passes_a_role_counts_in_any_order() {
         let to =
             |service: &str| with_condition(PASS_ANY_ROLE, "StringEquals", "iam:PassedToService", service);
-        let (to_ec2, to_rds) = (to("ec2.amazonaws.com"), to("rds.amazonaws.com"));
+        let to_ec2 = to("ec2.amazonaws.com");
+        let to_rds = to("rds.amazonaws.com");
         let run_instances = allow(r#""ec2:RunInstances""#, "*");
         assert_eq!(statuses(&[&to_ec2, &to_rds, &run_instances]), ["Fail"]);
         assert_eq!(statuses(&[&run_instances, &to_rds, &to_ec2]), ["Fail"]);

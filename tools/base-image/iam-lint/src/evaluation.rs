@@ -76,8 +76,10 @@ impl Request<'_> {
             let spared =
                 patterns.iter().filter(|spared| *spared == "${}" || pattern::overlaps(spared, resource));
             spared.filter_map(|spared| self.resource_reach(spared)).max()
+        } else if patterns.iter().any(|denied| covers_resource(denied, resource)) {
+            None
         } else {
-            (!patterns.iter().any(|denied| covers_resource(denied, resource))).then_some(Reach::Unlimited)
+            Some(Reach::Unlimited)
         };
         remaining.max(deny.conditions.iter().any(is_exception).then_some(Reach::Limited))
     }
@@ -85,7 +87,10 @@ impl Request<'_> {
     /// Evaluates a condition on the service that gets a role. Returns `None` for any other condition.
     fn evaluate(&self, condition: &Condition) -> Option<bool> {
         let is_comparison = !condition.operator.eq_ignore_ascii_case("null");
-        let service = self.service.filter(|_| condition.key == PASSED_TO_SERVICE && is_comparison)?;
+        if condition.key != PASSED_TO_SERVICE || !is_comparison {
+            return None;
+        }
+        let service = self.service?;
         // A template's variable may be any listed service.
         let variable = if service == UNLISTED_SERVICE { "${}" } else { "*" };
         let has_match = condition
@@ -115,16 +120,28 @@ impl Request<'_> {
             let own_service = self.action.split(':').next().unwrap_or_default();
             let is_applicable = own_service == "ssm" && service != "s3"
                 || [own_service, "ec2"].iter().any(|name| pattern::matches(service, name));
-            return is_applicable.then(|| resource.to_owned());
+            return if is_applicable { Some(resource.to_owned()) } else { None };
         };
         let all_of_type = format!("{resource_type}/*");
+        if !pattern::matches(service, "iam") {
+            return None;
+        }
         match fields.get(5).copied() {
-            _ if !pattern::matches(service, "iam") => None,
             None if resource.starts_with('$') => Some("${}".to_owned()),
-            None => resource.ends_with('*').then_some(all_of_type),
+            None => {
+                if resource.ends_with('*') {
+                    Some(all_of_type)
+                } else {
+                    None
+                }
+            }
             Some(name) if pattern::covers(name, &all_of_type) => Some(all_of_type),
             Some(name) => {
-                (name.starts_with('$') || pattern::overlaps(name, &all_of_type)).then(|| name.to_owned())
+                if name.starts_with('$') || pattern::overlaps(name, &all_of_type) {
+                    Some(name.to_owned())
+                } else {
+                    None
+                }
             }
         }
     }
@@ -135,7 +152,7 @@ impl Request<'_> {
             resource.starts_with("user/") && resource.to_ascii_lowercase().ends_with("/${aws:username}");
         let is_credential = CREDENTIAL_ACTIONS.contains(&self.action);
         if is_own_user {
-            return (!is_credential).then_some(Reach::Unlimited);
+            return if is_credential { None } else { Some(Reach::Unlimited) };
         }
         let changes_rights = self.action.contains("Policy") && self.action != "iam:UpdateAssumeRolePolicy"
             || self.action.ends_with("PermissionsBoundary");

@@ -39,9 +39,10 @@ impl<'a> Identity<'a> {
 
     /// Returns the statement that allows an action most broadly, and how far the identity gets with it.
     pub(crate) fn broadest_grant(&self, action: &str, service: Option<&str>) -> Option<(Reach, Grant<'a>)> {
-        let (request, denies) =
-            (Request { action, service, own_resources: self.own_resources }, self.denies());
-        let reach = |statement: &Statement| request.reach(statement, &denies).filter(|_| statement.is_allow);
+        let request = Request { action, service, own_resources: self.own_resources };
+        let denies = self.denies();
+        let reach =
+            |statement: &Statement| if statement.is_allow { request.reach(statement, &denies) } else { None };
         let grants = self.statements().filter_map(|grant| Some((reach(grant.statement)?, grant)));
         let (own_reach, grant) = grants
             .max_by(|a, b| a.0.cmp(&b.0).then_with(|| compare_content(a.1.statement, b.1.statement)))?;

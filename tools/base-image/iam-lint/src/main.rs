@@ -177,12 +177,16 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         paths => Some(Trail::read(paths, args.principal.as_deref(), &catalogue)?),
     };
     let Inputs { files: mut sources, mut findings, errors, .. } = Inputs::read(&args.policies)?;
-    sources.iter_mut().for_each(|source| args.kind.apply_to(&mut source.policy_file));
+    for source in &mut sources {
+        args.kind.apply_to(&mut source.policy_file);
+    }
     findings.extend(sources.iter().flat_map(check_completeness));
     let identities = identities(&sources, args.one_role);
     if let Some(action) = &args.who_can {
         let access: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
-        access.iter().try_for_each(|record| out.emit(record))?;
+        for record in &access {
+            out.emit(record)?;
+        }
         for finding in findings.iter().filter(|finding| !args.skip.contains(&finding.check)) {
             let detail = finding.current.as_ref().map_or_default(|current| format!(" ({current})"));
             cli::warn(format!("{}: {}{detail}", finding.target, finding.why));
@@ -198,11 +202,15 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
     let answer = out.emit_findings(&findings)?;
-    if let Some(trail) = trail.filter(|_| args.minimal) {
+    if args.minimal
+        && let Some(trail) = trail
+    {
         for InputFile { name, policy_file } in &sources {
             let smaller_policies =
                 policy_file.policies.iter().filter_map(|policy| usage::minimize(policy, name, &trail));
-            smaller_policies.into_iter().try_for_each(|policy| out.emit(&policy))?;
+            for policy in smaller_policies {
+                out.emit(&policy)?;
+            }
         }
     }
     conclude(answer, answer == Answer::No, errors)
@@ -211,7 +219,9 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
 /// Logs the errors of unreadable files. The last one ends the run, unless no other file could change the answer.
 fn conclude(answer: Answer, is_final: bool, mut errors: Vec<cli::Error>) -> cli::Result {
     let last_error = if is_final { None } else { errors.pop() };
-    errors.iter().for_each(|error| cli::warn(error.to_string()));
+    for error in &errors {
+        cli::warn(error.to_string());
+    }
     last_error.map_or(Ok(answer), Err)
 }
 
@@ -224,11 +234,10 @@ impl PolicyKindArg {
             Self::Role => PolicyKind::Role,
         };
         if policy_file.account.is_none() {
-            policy_file
-                .policies
-                .iter_mut()
-                .filter(|policy| policy.kind == PolicyKind::Managed)
-                .for_each(|policy| policy.kind = kind);
+            for policy in policy_file.policies.iter_mut().filter(|policy| policy.kind == PolicyKind::Managed)
+            {
+                policy.kind = kind;
+            }
         }
     }
 }

@@ -51,11 +51,11 @@ pub(crate) fn check(
 /// Returns an Allow statement without the actions that a Deny cancels, or `None` if nothing is left.
 fn effective_allow<'s>(statement: &'s Statement, denies: &[&Statement]) -> Option<Cow<'s, Statement>> {
     if !statement.is_allow || denies.is_empty() || statement.actions.is_negated {
-        return statement.is_allow.then_some(Cow::Borrowed(statement));
+        return if statement.is_allow { Some(Cow::Borrowed(statement)) } else { None };
     }
     let mut allow = statement.clone();
     allow.actions.patterns.retain(|term| !evaluation::is_denied(statement, &term.text, denies));
-    (!allow.actions.patterns.is_empty()).then_some(Cow::Owned(allow))
+    if allow.actions.patterns.is_empty() { None } else { Some(Cow::Owned(allow)) }
 }
 
 struct StatementChecker<'a> {
@@ -79,7 +79,8 @@ impl<'a> StatementChecker<'a> {
         for term in &self.statement.actions.patterns {
             let action_exists = self.catalogue.has_action(&term.text);
             let (service, name) = term.text.split_once(':').unwrap_or_default();
-            let correction = catalogue::correct_service(service).filter(|_| action_exists != Some(true));
+            let correction =
+                if action_exists == Some(true) { None } else { catalogue::correct_service(service) };
             if action_exists == Some(false) || correction.is_some() {
                 let finding = self
                     .term_location(term)
@@ -157,14 +158,18 @@ impl<'a> StatementChecker<'a> {
                     .with_current(join_terms(&resources.patterns)),
             );
         }
-        for term in actions.patterns.iter().filter(|_| !actions.is_negated) {
-            let service = term.text.split_once(':').map_or("*", |(service, _)| service);
-            let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
-            if service.contains('*') || !name.is_empty() && name.bytes().all(|byte| byte == b'*') {
-                let status = if service.contains('*') { Status::Fail } else { Status::Warn };
-                self.findings.push(
-                    self.term_location(term).finding(&rules::ACTION_STAR, status).with_current(&term.text),
-                );
+        if !actions.is_negated {
+            for term in &actions.patterns {
+                let service = term.text.split_once(':').map_or("*", |(service, _)| service);
+                let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
+                if service.contains('*') || !name.is_empty() && name.bytes().all(|byte| byte == b'*') {
+                    let status = if service.contains('*') { Status::Fail } else { Status::Warn };
+                    self.findings.push(
+                        self.term_location(term)
+                            .finding(&rules::ACTION_STAR, status)
+                            .with_current(&term.text),
+                    );
+                }
             }
         }
         self.check_pass_role();
@@ -342,8 +347,10 @@ fn is_public(principal: &Principal) -> bool {
 /// Extracts the account ID from an ARN such as `arn:aws:iam::123456789012:root`, or from a bare ID.
 fn account_id(principal_id: &str) -> Option<&str> {
     let account_number = principal_id.split(':').nth(4).unwrap_or(principal_id);
-    (account_number.len() == 12 && account_number.bytes().all(|byte| byte.is_ascii_digit()))
-        .then_some(account_number)
+    if account_number.len() != 12 || !account_number.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    Some(account_number)
 }
 
 #[cfg(test)]
@@ -391,7 +398,8 @@ mod tests {
             ))
             .len()
         };
-        let (get_object, list_bucket) = (r#""s3:GetObject""#, r#""s3:ListBucket""#);
+        let get_object = r#""s3:GetObject""#;
+        let list_bucket = r#""s3:ListBucket""#;
         assert_eq!(
             [
                 count_findings(get_object, "x"),
@@ -440,10 +448,8 @@ mod tests {
                 "Condition": {{"StringLike": {{{values}}}}}}}"#
             ))
         };
-        let (aud, sub) = (
-            r#""token.actions.githubusercontent.com:aud": "sts.amazonaws.com""#,
-            "token.actions.githubusercontent.com:sub",
-        );
+        let aud = r#""token.actions.githubusercontent.com:aud": "sts.amazonaws.com""#;
+        let sub = "token.actions.githubusercontent.com:sub";
         assert_eq!(role_findings(aud).len(), 1);
         assert_eq!(role_findings(&format!(r#"{aud}, "{sub}": "repo:*""#)).len(), 1);
         assert_eq!(role_findings(&format!(r#"{aud}, "{sub}": "repo:acme/*""#)), [""; 0]);

@@ -198,7 +198,10 @@ fn collect_files(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     children.sort();
     // Digest files are for integrity validation and hold no events.
     children.retain(|path| !path.ends_with("CloudTrail-Digest"));
-    children.iter().try_for_each(|path| collect_files(path, files))
+    for path in &children {
+        collect_files(path, files)?;
+    }
+    Ok(())
 }
 
 /// S3 operations whose IAM actions have different names.
@@ -240,7 +243,7 @@ const S3_OPERATION_ACTIONS: [(&str, &[&str]); 32] = [
 
 /// Returns the IAM actions that an event required. Most have the same name as the event.
 fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<String> {
-    let service = match source.strip_suffix(".amazonaws.com").unwrap_or(source) {
+    let service = match source.trim_suffix(".amazonaws.com") {
         "monitoring" => "cloudwatch",
         "email" => "ses",
         "tagging" => "tag",

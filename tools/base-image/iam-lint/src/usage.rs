@@ -98,7 +98,8 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
     if !policy.is_identity_based() || policy.has_branches() {
         return None;
     }
-    let (mut removed_actions, mut unverified_actions) = (Vec::new(), Vec::new());
+    let mut removed_actions = Vec::new();
+    let mut unverified_actions = Vec::new();
     let mut document = Value::from(&policy.document);
     // Actions and statements that a template fills in, and the unknown values of a plan, would be lost.
     let statement_count = document["Statement"].as_array().map_or(1, Vec::len);
@@ -145,11 +146,13 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
     }
     let is_empty = empty_statement_indexes.len() == policy.statements.len();
     if let Some(Value::Array(statements)) = document.get_mut("Statement") {
-        empty_statement_indexes.into_iter().rev().for_each(|index| drop(statements.remove(index)));
+        for index in empty_statement_indexes.into_iter().rev() {
+            drop(statements.remove(index));
+        }
     }
     unverified_actions.sort_unstable();
     unverified_actions.dedup();
-    let minimal_policy = (!is_empty).then_some(document);
+    let minimal_policy = if is_empty { None } else { Some(document) };
     Some(SmallerPolicy {
         file: file.to_owned(),
         pointer: policy.pointer.clone(),

@@ -176,8 +176,9 @@ mod tests {
 
     #[test]
     fn only_a_changed_script_changes_the_component_and_recipe() {
-        let (original_names, crlf_names, changed_names) =
-            (resource_names("a\n"), resource_names("a\r\n"), resource_names("b\n"));
+        let original_names = resource_names("a\n");
+        let crlf_names = resource_names("a\r\n");
+        let changed_names = resource_names("b\n");
         assert_eq!(original_names, crlf_names);
         assert_eq!(
             (

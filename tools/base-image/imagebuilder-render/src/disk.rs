@@ -78,7 +78,9 @@ impl Disk {
         keys.finish();
         let size_gib = size?.bytes >> 30;
         let disk = Self { device, size_gib, volume_type, iops, throughput_mibps, is_encrypted, kms_key };
-        disk.problems().iter().for_each(|problem| field.report(problem));
+        for problem in &disk.problems() {
+            field.report(problem);
+        }
         Some(disk)
     }
 

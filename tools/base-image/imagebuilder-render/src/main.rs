@@ -126,7 +126,9 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let Some(command) = &args.command else {
         let (resources, location) = read_document(&args.file)?;
-        request::create_requests(&resources, &location).iter().try_for_each(|request| out.emit(request))?;
+        for request in &request::create_requests(&resources, &location) {
+            out.emit(request)?;
+        }
         return Ok(Answer::Yes);
     };
     // The input is parsed before the store is opened, because it names the expected account and region.
@@ -149,7 +151,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn read_document(input: &Input) -> cli::Result<(Vec<DesiredObject>, AccountRegion)> {
     let image = input.parse_document(document::parse)?;
-    image.warnings().into_iter().for_each(|(message, hint)| cli::warn_with_hint(message, hint));
+    for (message, hint) in image.warnings() {
+        cli::warn_with_hint(message, hint);
+    }
     let base_dir = match input {
         Input::File(path) => path.parent().unwrap_or(Path::new("")),
         Input::Stdin => Path::new(""),

@@ -43,7 +43,7 @@ fn resolve_references(value: &Value, find_arn: &dyn Fn(&str) -> Option<String>) 
     match value {
         Value::Object(fields) => {
             let resolve_field = |(name, value): (&String, &Value)| {
-                let arn = value.as_str().filter(|_| name.ends_with("Arn")).and_then(find_arn);
+                let arn = if name.ends_with("Arn") { value.as_str().and_then(find_arn) } else { None };
                 (name.clone(), arn.map_or_else(|| resolve_references(value, find_arn), Value::String))
             };
             Value::Object(fields.iter().map(resolve_field).collect())
@@ -105,8 +105,9 @@ mod tests {
     fn only_references_are_replaced_by_arns() {
         let object = json!({"name": "recipe/x", "components": [{"componentArn": "component/a@1"}, {"componentArn": "arn:x"}]});
         assert_eq!(references(&object), ["component/a@1"]);
-        let request =
-            build_body(&object, Some("1.0.0"), &|name| (name == "component/a@1").then(|| "arn:a".to_owned()));
+        let request = build_body(&object, Some("1.0.0"), &|name| {
+            if name == "component/a@1" { Some("arn:a".to_owned()) } else { None }
+        });
         let arns = json!([{"componentArn": "arn:a"}, {"componentArn": "arn:x"}]);
         assert_eq!(request, json!({"name": "recipe/x", "components": arns, "semanticVersion": "1.0.0"}));
     }

@@ -68,7 +68,8 @@ pub(crate) fn dropped_tags(live: &Tags, desired: &Tags) -> Vec<String> {
 /// Whether the live tags match the desired ones. A missing `bareplane-tags` tag is accepted, because earlier
 /// releases did not set it.
 pub(crate) fn same_tags(live: &Value, desired: &Value) -> bool {
-    let (live_tags, desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+    let live_tags = parse_tags(&live["tags"]);
+    let desired_tags = parse_tags(&desired["tags"]);
     dropped_tags(&live_tags, &desired_tags).is_empty()
         && desired_tags
             .iter()

@@ -51,7 +51,8 @@ impl Store {
     fn update_tags(&mut self, arn: &str, live: &Value, desired: &Value) -> cli::Result<()> {
         let path = format!("/tags/{}", arn.replace(':', "%3A").replace('/', "%2F"));
         let context = format!("tagging {arn}");
-        let (live_tags, mut desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+        let live_tags = parse_tags(&live["tags"]);
+        let mut desired_tags = parse_tags(&desired["tags"]);
         // Remove tags first, while the old `bareplane-tags` tag still lists them.
         let dropped_keys = dropped_tags(&live_tags, &desired_tags);
         if !dropped_keys.is_empty() {

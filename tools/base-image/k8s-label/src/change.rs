@@ -60,8 +60,8 @@ pub(crate) fn relabel(
             ));
         }
         for object in objects(&resolved_document) {
-            if let Some(line) =
-                custom_pod_template_line(&resolved_document, &object).filter(|_| with_template)
+            if let Some(line) = custom_pod_template_line(&resolved_document, &object)
+                && with_template
             {
                 let reason = "Kubernetes itself does not know how its pods are made";
                 relabelled_file.refusals.push(validate::refused_change(
@@ -126,7 +126,11 @@ fn remove_unsafe<'n>(
     for (kind, changes) in [("labels", &mut *labels), ("annotations", annotations)] {
         changes.retain(|key, _| {
             let is_scope = object.kind == "SealedSecret" && SEALING_SCOPES.contains(&key.as_str());
-            let scope = is_scope.then_some("it cannot be decrypted with another scope: seal it again");
+            let scope = if is_scope {
+                Some("it cannot be decrypted with another scope: seal it again")
+            } else {
+                None
+            };
             let obstacle = scope.or_else(|| label_set.refusal_reason(values, kind, key));
             reasons.extend(obstacle.map(str::to_owned));
             obstacle.is_none()
@@ -149,9 +153,13 @@ fn overridden_by_kustomize(values: &ResolvedDocument, desired: &Labels) -> Vec<(
     let label_maps =
         values.get(values.root, "commonLabels").into_iter().chain(pairs).filter(|_| is_kustomization);
     let overrides = label_maps.flat_map(|map| values.entries(map)).filter_map(|(key, value)| {
-        let (desired_value, kustomize_value) = (desired.get(key)?, value.text()?);
-        (desired_value != kustomize_value)
-            .then(|| (value.line, format!("it overrides {key} with {kustomize_value}: change it here")))
+        let desired_value = desired.get(key)?;
+        let kustomize_value = value.text()?;
+        if desired_value == kustomize_value {
+            None
+        } else {
+            Some((value.line, format!("it overrides {key} with {kustomize_value}: change it here")))
+        }
     });
     overrides.collect()
 }
@@ -208,9 +216,10 @@ fn write_metadata(
             entries(desired).into_iter().filter(|(key, _)| existing_value(key).is_none()).collect();
         editor.add_entries(mapping_node, None, &[], &new_entries)?;
     }
-    missing_mappings
-        .iter()
-        .try_for_each(|(kind, entries)| editor.add_entries(metadata, None, &[kind], entries))
+    for (kind, entries) in &missing_mappings {
+        editor.add_entries(metadata, None, &[kind], entries)?;
+    }
+    Ok(())
 }
 
 fn entries(map: &BTreeMap<String, String>) -> Vec<(String, String)> {

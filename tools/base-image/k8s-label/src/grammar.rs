@@ -14,9 +14,13 @@ pub(crate) fn key_problem(key: &str) -> Option<String> {
             "`{key}` is not a valid key: the part before the slash must be a domain, such as example.org"
         ));
     }
-    (!is_name(name)).then(|| {
-        format!("`{key}` is not a valid key: use up to {MAX_NAME_LENGTH} letters and digits, with any of -_. between them")
-    })
+    if is_name(name) {
+        return None;
+    }
+
+    Some(format!(
+        "`{key}` is not a valid key: use up to {MAX_NAME_LENGTH} letters and digits, with any of -_. between them"
+    ))
 }
 
 /// Returns the reason why a label value is invalid, with an alternative, or `None` if it is valid.

@@ -50,18 +50,22 @@ pub(crate) fn label_sets<'n>(
         immutable_reason: None,
         is_selected: template_path.is_none(),
     };
-    let template_labels = template_path.filter(|_| with_template).and_then(|path| {
-        let owner = values.get_path(object.node, path)?;
-        Some(LabelSet {
-            target: format!("{} {}", object.display_name(), path.join(".")),
-            line: values.get(owner, "metadata").unwrap_or(owner).line,
-            owner,
-            is_template: true,
-            is_pod: true,
-            immutable_reason: (object.kind == "Job").then_some(IMMUTABLE_REASON),
-            is_selected: true,
+    let template_labels = if with_template {
+        template_path.and_then(|path| {
+            let owner = values.get_path(object.node, path)?;
+            Some(LabelSet {
+                target: format!("{} {}", object.display_name(), path.join(".")),
+                line: values.get(owner, "metadata").unwrap_or(owner).line,
+                owner,
+                is_template: true,
+                is_pod: true,
+                immutable_reason: if object.kind == "Job" { Some(IMMUTABLE_REASON) } else { None },
+                is_selected: true,
+            })
         })
-    });
+    } else {
+        None
+    };
     [object_labels].into_iter().chain(template_labels).collect()
 }
 
@@ -96,12 +100,24 @@ impl<'n> LabelSet<'n> {
                 }
                 Some(next) => node = next,
                 // A new mapping would hide the merged one; a new value may override a merged one.
-                None => return (step != key && values.get(node, step).is_some()).then_some(MERGED_REASON),
+                None => {
+                    return if step != key && values.get(node, step).is_some() {
+                        Some(MERGED_REASON)
+                    } else {
+                        None
+                    };
+                }
             }
         }
         match node.text() {
             None => Some("the current value is not a single text"),
-            Some(_) => (values.alias_count(node) > 0).then_some(SHARED_REASON),
+            Some(_) => {
+                if values.alias_count(node) > 0 {
+                    Some(SHARED_REASON)
+                } else {
+                    None
+                }
+            }
         }
     }
 }

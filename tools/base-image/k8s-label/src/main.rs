@@ -192,7 +192,8 @@ impl FileReport {
             }
             (Err(error), _) => return Err(error).context(format!("reading {name}")),
         };
-        let (mut report, mut has_labels_to_check) = (Self::default(), false);
+        let mut report = Self::default();
+        let mut has_labels_to_check = false;
         for document in &stream.documents {
             let resolved_document = ResolvedDocument::new(&document.root);
             if let Some(line) = kustomize_labels_line(&resolved_document) {
@@ -200,8 +201,8 @@ impl FileReport {
                 report.findings.push(validate::added_by_kustomize(name, line));
             }
             for object in objects(&resolved_document) {
-                if let Some(line) =
-                    change::custom_pod_template_line(&resolved_document, &object).filter(|_| with_template)
+                if let Some(line) = change::custom_pod_template_line(&resolved_document, &object)
+                    && with_template
                 {
                     report.unchecked_pods.push(validate::custom_kind_pods(name, line, &object));
                 }
@@ -269,8 +270,10 @@ impl EditArgs {
             }
         }
         let desired_metadata = self.label_args.resolve()?;
-        let (mut file_edits, mut refusals, mut restarted_workloads, mut is_label_missing) =
-            (Vec::new(), Vec::new(), Vec::new(), false);
+        let mut file_edits = Vec::new();
+        let mut refusals = Vec::new();
+        let mut restarted_workloads = Vec::new();
+        let mut is_label_missing = false;
         for manifest in &manifest_files {
             let relabelled_file = change::relabel(manifest, &desired_metadata, *template, &selectors)?;
             is_label_missing |= self.lacks_required_labels(manifest, &relabelled_file.body, require)?;
@@ -298,7 +301,9 @@ impl EditArgs {
     fn lacks_required_labels(&self, manifest: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
         let findings = FileReport::from_text(&manifest.name, body, require, self.scope.template)?.findings;
         let problems: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
-        problems.iter().for_each(|finding| ci_options::manifests::warn_finding(finding));
+        for finding in &problems {
+            ci_options::manifests::warn_finding(finding);
+        }
         Ok(!require.is_empty() && problems.iter().any(|finding| finding.check == validate::REQUIRED_CHECK))
     }
 }

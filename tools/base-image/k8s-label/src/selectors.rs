@@ -220,10 +220,9 @@ mod tests {
             format!("{{apiVersion: v1, kind: Pod, metadata: {{labels: {{app: api}}}}}}\n---\n{documents}");
         let stream = Stream::parse(&manifest_yaml).unwrap();
         let mut selectors = Selectors::default();
-        stream
-            .documents
-            .iter()
-            .for_each(|document| selectors.add("f", &ResolvedDocument::new(&document.root)));
+        for document in &stream.documents {
+            selectors.add("f", &ResolvedDocument::new(&document.root));
+        }
         let resolved_document = ResolvedDocument::new(&stream.documents[0].root);
         let label_set = label_sets(&resolved_document, &objects(&resolved_document)[0], true).remove(0);
         selectors

@@ -92,8 +92,11 @@ pub(crate) fn check_selector_matches_pods(
     object: &Object,
     label_set: &LabelSet,
 ) -> Vec<Finding> {
-    let selector_labels =
-        values.get_path(object.node, &["spec", "selector", "matchLabels"]).filter(|_| label_set.is_template);
+    let selector_labels = if label_set.is_template {
+        values.get_path(object.node, &["spec", "selector", "matchLabels"])
+    } else {
+        None
+    };
     let labels = values.get_path(label_set.owner, &["metadata", "labels"]);
     let mismatch_findings = entries_in_order(values, selector_labels).filter_map(|(key, value)| {
         let value = value.text()?;

@@ -66,7 +66,8 @@ impl Outcome {
     }
 
     fn at(mut self, file: impl Into<String>, line: Option<u32>) -> Self {
-        (self.file, self.line) = (Some(file.into()), line);
+        self.file = Some(file.into());
+        self.line = line;
         self
     }
 
@@ -87,7 +88,7 @@ impl Outcome {
 
     /// Attaches the remedy if the check failed.
     fn with_remedy(mut self, remedy: impl Into<Option<Remedy>>) -> Self {
-        self.remedy = remedy.into().filter(|_| self.status == Status::Fail);
+        self.remedy = if self.status == Status::Fail { remedy.into() } else { None };
         self
     }
 }
@@ -114,8 +115,8 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
     let dependency = in_use::dependency(&rule.check, facts);
     for (outcome, reason) in outcomes.iter_mut().zip(dependency.iter().cycle()) {
         if outcome.status == Status::Fail {
-            (outcome.remedy, outcome.note) =
-                (None, Some(format!("{}, so it is left alone: {reason}", AuditFinding::IN_USE)));
+            outcome.remedy = None;
+            outcome.note = Some(format!("{}, so it is left alone: {reason}", AuditFinding::IN_USE));
         } else if let (Status::Pass, Check::Module { name, .. }) = (outcome.status, &rule.check)
             && kernel::is_blocked(name, facts)
         {
@@ -124,7 +125,8 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
                 "{}, but disabled: {reason}; allow it in /etc/modprobe.d before the next boot",
                 AuditFinding::IN_USE
             );
-            (outcome.status, outcome.note) = (Status::Warn, Some(note));
+            outcome.status = Status::Warn;
+            outcome.note = Some(note);
         }
     }
     let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
@@ -169,7 +171,7 @@ fn run_check(rule: &Rule, facts: &Facts) -> Result<Vec<Outcome>, String> {
 fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
     let status = if outcome.status == Status::Fail && rule.warn_only { Status::Warn } else { outcome.status };
     let is_violation = matches!(status, Status::Fail | Status::Warn);
-    let remedy = outcome.remedy.filter(|_| rule.remediate && status == Status::Fail);
+    let remedy = if rule.remediate && status == Status::Fail { outcome.remedy } else { None };
     let fix = if remedy.is_some() { Some(HARDEN.to_owned()) } else { rule.fix.clone() };
     let explanation = match (&outcome.note, status) {
         (Some(note), Status::Unknown) => format!("could not be determined: {note}"),
@@ -189,7 +191,7 @@ fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
             current: outcome.current_value,
             want: outcome.expected_value,
             why: explanation,
-            fix: fix.filter(|_| is_violation),
+            fix: if is_violation { fix } else { None },
             reference: rule.reference.clone(),
         },
         standards: rule.standards.clone(),

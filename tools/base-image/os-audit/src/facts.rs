@@ -139,7 +139,8 @@ impl<'a> Facts<'a> {
     /// package database.
     pub(crate) fn packages(&self) -> Result<Option<&BTreeMap<String, String>>, String> {
         let cached_packages = self.packages.get_or_init(|| {
-            let (paths, mut versions) = (self.package_databases(), BTreeMap::new());
+            let paths = self.package_databases();
+            let mut versions = BTreeMap::new();
             for path in &paths {
                 let read_bytes =
                     |path: &str| Ok::<_, String>(self.system.read_bytes(path)?.unwrap_or_default());
@@ -150,7 +151,7 @@ impl<'a> Facts<'a> {
                 }
                 versions.extend(contents.packages.into_iter().map(|package| (package.name, package.version)));
             }
-            Ok((!paths.is_empty()).then_some(versions))
+            Ok(if paths.is_empty() { None } else { Some(versions) })
         });
         cached_packages.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
@@ -170,7 +171,7 @@ impl<'a> Facts<'a> {
                 });
                 modules.extend(names);
             }
-            Ok((!dependency_files.is_empty()).then_some(modules))
+            Ok(if dependency_files.is_empty() { None } else { Some(modules) })
         });
         cached_modules.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
@@ -205,7 +206,8 @@ impl<'a> Facts<'a> {
 /// binary also names older versions, whose bugs it works around.
 fn openssh_version(binary: &[u8]) -> Option<(u32, u32)> {
     const VERSION_PREFIX: &[u8] = b"OpenSSH_";
-    let (mut unscanned_bytes, mut newest_version) = (binary, None);
+    let mut unscanned_bytes = binary;
+    let mut newest_version = None;
     while let Some(start) = unscanned_bytes.iter().position(|byte| *byte == b'O') {
         unscanned_bytes = &unscanned_bytes[start..];
         if let Some(version) = unscanned_bytes.strip_prefix(VERSION_PREFIX) {

@@ -180,10 +180,14 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             format!("`os-harden apply --root {}`", values::quoting::shell_word(&root.display().to_string()));
         let fixable =
             findings.iter_mut().filter(|result| result.finding.fix.as_deref() == Some(checks::HARDEN));
-        fixable.for_each(|result| result.finding.fix = Some(fix.clone()));
+        for result in fixable {
+            result.finding.fix = Some(fix.clone());
+        }
     }
     cases.extend(findings.iter().map(|result| TestCase::from(&result.finding)));
-    findings.iter().try_for_each(|result| out.emit(result))?;
+    for result in &findings {
+        out.emit(result)?;
+    }
     let summary = summarize(args, target, &facts, &findings);
     out.emit(&summary)?;
     if summary.not_applicable == findings.len() as u64 {

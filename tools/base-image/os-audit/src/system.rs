@@ -100,7 +100,9 @@ impl System {
 
     /// Returns all entries, sorted by path, without the leading slash.
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&str, &Node)> {
-        self.unreadable_dirs.first().into_iter().for_each(|directory| self.note_access(directory));
+        if let Some(directory) = self.unreadable_dirs.first() {
+            self.note_access(directory);
+        }
         self.nodes.iter().map(|(path, node)| (path.as_str(), node))
     }
 

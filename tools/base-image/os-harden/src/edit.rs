@@ -68,7 +68,7 @@ pub(crate) fn set_value(
         (SettingSyntax::Apt, _) => {
             // A line with other statements or scopes stays; the last assignment wins anyway.
             let sets_only_key = |line: &&str| {
-                let value = line.trim().strip_prefix(key).and_then(|after_key| after_key.strip_suffix("\";"));
+                let value = line.trim().strip_circumfix(key, "\";");
                 value
                     .and_then(|after_key| after_key.trim_start().strip_prefix('"'))
                     .is_some_and(|value| !value.contains('"'))
@@ -106,7 +106,8 @@ pub(crate) fn remove_word(text: &str, word: &str, line_filter: Option<&str>) -> 
         let mut edited_line = String::new();
         let mut unscanned_text = line;
         while let Some(start) = unscanned_text.find(word) {
-            let (before, after) = (&unscanned_text[..start], &unscanned_text[start + word.len()..]);
+            let before = &unscanned_text[..start];
+            let after = &unscanned_text[start + word.len()..];
             let is_word = before.ends_with(char::is_whitespace)
                 && (after.is_empty() || after.starts_with(char::is_whitespace));
             edited_line.push_str(if is_word {

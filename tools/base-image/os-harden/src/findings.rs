@@ -41,7 +41,8 @@ pub(crate) struct Fix {
 impl Findings {
     /// Requires the closing record: half an audit would look like a healthy system.
     pub(crate) fn read(input: &Input) -> cli::Result<Self> {
-        let (mut fixes, mut manual_fixes) = (Vec::new(), Vec::new());
+        let mut fixes = Vec::new();
+        let mut manual_fixes = Vec::new();
         let mut summary: Option<Box<Audit>> = None;
         for record in input.records::<Record>()? {
             match record? {
@@ -50,7 +51,9 @@ impl Findings {
                         fixes.push(Fix::new(finding, remedy).context("reading what os-audit found")?);
                     }
                     AuditFinding { finding, .. } => {
-                        manual_fixes.extend(finding.is_failing().then_some(finding));
+                        if finding.is_failing() {
+                            manual_fixes.push(finding);
+                        }
                     }
                 },
                 Record::Audit(audit) => {

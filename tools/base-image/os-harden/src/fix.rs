@@ -59,7 +59,7 @@ fn try_remedy(tree: &StagedSystem, remedy: &Remedy) -> Result<Option<StagedSyste
     if !state::passes(tree, remedy)? {
         stage_remedy(&mut fixed_system, remedy)?;
     }
-    Ok(state::passes(&fixed_system, remedy)?.then_some(fixed_system))
+    Ok(if state::passes(&fixed_system, remedy)? { Some(fixed_system) } else { None })
 }
 
 fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {

@@ -50,7 +50,8 @@ struct Logins {
 
 /// Compares the logins before and after the changes.
 pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime) -> Verdict {
-    let (before, mut after) = (Host::read(before, now), Host::read(after, now));
+    let before = Host::read(before, now);
+    let mut after = Host::read(after, now);
     let refuse = |advice, warnings| Verdict { blocking_advice: Some(advice), warnings, ..Verdict::default() };
     if daemon::has_enabled_methods(&before.sshd_config) && !daemon::has_enabled_methods(&after.sshd_config) {
         return refuse(
@@ -65,8 +66,8 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
     let should_count_su = !before
         .accounts()
         .any(|account| account.user.uid != 0 && privilege::sudo_or_doas_grant(&before, &account).is_some());
-    let (old_logins, new_logins) =
-        (Logins::find(&before, should_count_su), Logins::find(&after, should_count_su));
+    let old_logins = Logins::find(&before, should_count_su);
+    let new_logins = Logins::find(&after, should_count_su);
     let is_lost = |(login, confidence): &(&(String, String), &Confidence)| {
         new_logins.confidence_by_login.get(*login) < Some(*confidence)
     };
@@ -154,13 +155,26 @@ impl Logins {
         }
         let keys =
             keys::find_credentials(host, account, session, privilege.needs_terminal, &mut self.rejections);
-        let password_confidence = match account.shadow_entry {
-            _ if root_login != "yes" => None,
-            Some(secret) if secret.has_empty_password() => {
-                session.is_enabled("permitemptypasswords").then_some(Confidence::Doubtful)
+        let password_confidence = if root_login == "yes" {
+            match account.shadow_entry {
+                Some(secret) if secret.has_empty_password() => {
+                    if session.is_enabled("permitemptypasswords") {
+                        Some(Confidence::Doubtful)
+                    } else {
+                        None
+                    }
+                }
+                _ if account.expiry == Expiry::Password => {
+                    if account.has_password() {
+                        Some(Confidence::Doubtful)
+                    } else {
+                        None
+                    }
+                }
+                _ => host.password_confidence(account),
             }
-            _ if account.expiry == Expiry::Password => account.has_password().then_some(Confidence::Doubtful),
-            _ => host.password_confidence(account),
+        } else {
+            None
         };
         for method_list in session.required_methods() {
             // Each `publickey` of a list needs another key.
@@ -173,7 +187,13 @@ impl Logins {
                 "keyboard-interactive" if session.is_enabled("usepam") && root_login == "yes" => {
                     password_confidence.or(method_list.contains(',').then_some(Confidence::Unverified))
                 }
-                "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab").then_some(Confidence::Unverified),
+                "gssapi-with-mic" => {
+                    if host.tree.exists("/etc/krb5.keytab") {
+                        Some(Confidence::Unverified)
+                    } else {
+                        None
+                    }
+                }
                 "hostbased" => Some(Confidence::Doubtful),
                 _ => None,
             };

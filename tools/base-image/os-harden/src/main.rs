@@ -260,7 +260,9 @@ fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
             changes.extend(recovered_change.changes);
         }
     }
-    changes.iter().try_for_each(|change| out.emit(change))?;
+    for change in &changes {
+        out.emit(change)?;
+    }
     Ok(changes)
 }
 
@@ -277,10 +279,9 @@ fn still_failing(fixes: &[Fix], tree: &StagedSystem) -> cli::Result<Vec<Finding>
 
 /// Prints the warnings of the lockout check, and returns whether the changes may be made.
 fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> {
-    verdict
-        .warnings
-        .iter()
-        .for_each(|warning| cli::warn(format!("checking who can still log in: {warning}")));
+    for warning in &verdict.warnings {
+        cli::warn(format!("checking who can still log in: {warning}"));
+    }
     let Some(advice) = verdict.blocking_advice else { return Ok(true) };
     cli::warn_with_hint(
         "checking who can still log in: nobody could, so nothing is changed",

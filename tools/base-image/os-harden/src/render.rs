@@ -144,8 +144,9 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
             let forbidden_bits = state::forbidden_bits(mode, forbidden.as_deref()).unwrap_or_default();
             let sticky = parse_mode(mode).unwrap_or_default() & STICKY_BIT;
             let expected_owner =
-                required_directory_owner(tree, path, forbidden_bits).filter(|_| owner.is_none());
-            let (forbidden_bits, sticky) = (format!("{forbidden_bits:04o}"), format!("{sticky:o}"));
+                if owner.is_none() { required_directory_owner(tree, path, forbidden_bits) } else { None };
+            let forbidden_bits = format!("{forbidden_bits:04o}");
+            let sticky = format!("{sticky:o}");
             (
                 Task::Files,
                 shell_call(

@@ -134,7 +134,8 @@ impl StagedSystem {
 
     /// Replaces a file's text. An existing file keeps its mode and owner; `mode` applies to a new file.
     pub(crate) fn write(&mut self, path: &str, mode: u32, text: String) {
-        let (user, group) = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
+        let user = nix::unistd::geteuid().as_raw();
+        let group = nix::unistd::getegid().as_raw();
         let group = if user == 0 { 0 } else { group };
         self.set_stat(path, self.stat(path).unwrap_or(Stat { mode, user, group, is_directory: false }));
         self.contents.insert(self.canonical_path(path), Some(text));

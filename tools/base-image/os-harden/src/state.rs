@@ -152,5 +152,8 @@ pub(crate) fn change_since_audit(tree: &StagedSystem, fix: &Fix) -> Result<Optio
     };
     let is_same = new_value == old_value
         || (matches!(remedy, Remedy::Mount { .. }) && new_value.starts_with(old_value));
-    Ok((!is_same).then(|| format!("the value was {old_value}, and now is {new_value}")))
+    if is_same {
+        return Ok(None);
+    }
+    Ok(Some(format!("the value was {old_value}, and now is {new_value}")))
 }

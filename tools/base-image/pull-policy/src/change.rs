@@ -41,7 +41,9 @@ impl EditArgs {
         }
         crate::check_files(&manifest_files, &self.rules)?;
         let mut resolver = if self.pin { Some(DigestResolver::new(&self.registries)?) } else { None };
-        let (mut file_edits, mut refusals, mut is_compliant) = (Vec::new(), Vec::new(), true);
+        let mut file_edits = Vec::new();
+        let mut refusals = Vec::new();
+        let mut is_compliant = true;
         for manifest in &manifest_files {
             let body = self.edit(manifest, &mut resolver, &mut refusals)?;
             is_compliant &= warn_about_remaining(
@@ -140,7 +142,10 @@ impl EditArgs {
             .rules
             .policy
             .filter(|_| image.policy_node.is_some() || image.defaulted_by != DefaultedBy::Chart)?;
-        (image.effective_policy(pinned).policy.as_deref() != Some(policy.as_str())).then_some(policy)
+        if image.effective_policy(pinned).policy.as_deref() == Some(policy.as_str()) {
+            return None;
+        }
+        Some(policy)
     }
 }
 
@@ -151,7 +156,9 @@ fn warn_about_remaining(file: &str, findings: &[Finding]) -> bool {
         |finding: &&Finding| finding.status == Status::Unknown && finding.check == "policy";
     let (unknown_policies, problems): (Vec<_>, Vec<_>) =
         findings.iter().filter(|finding| finding.is_failing()).partition(is_unknown_policy);
-    problems.iter().for_each(|finding| ci_options::manifests::warn_finding(finding));
+    for finding in &problems {
+        ci_options::manifests::warn_finding(finding);
+    }
     // Combine these into one warning, because a chart can have dozens.
     if !unknown_policies.is_empty() {
         let lines: Vec<_> =

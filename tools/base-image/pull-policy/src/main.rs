@@ -147,7 +147,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let rules = Rules { places: places.clone(), ..Rules::default() };
             let reports = check_files(&manifest_files, &rules)?;
             for report in &reports {
-                report.images.iter().try_for_each(|image| out.emit(image))?;
+                for image in &report.images {
+                    out.emit(image)?;
+                }
                 report
                     .findings
                     .iter()

@@ -16,7 +16,7 @@ pub(crate) fn rendered_if_different(node: &Node) -> Option<String> {
     } else {
         format!("{digits}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs())
     };
-    (rendered_text != *text).then_some(rendered_text)
+    if rendered_text == *text { None } else { Some(rendered_text) }
 }
 
 fn parse_yaml_number(text: &str) -> Option<f64> {

@@ -49,11 +49,12 @@ pub(crate) fn images<'n>(
     pod_paths: &[PodPath],
 ) -> Option<(Vec<Image<'n>>, Vec<UncheckedContainers>)> {
     let objects = objects(values);
-    let (mut images, mut unchecked_containers) = (Vec::new(), Vec::new());
+    let mut images = Vec::new();
+    let mut unchecked_containers = Vec::new();
     for object in &objects {
         let paths_of_kind: Vec<_> =
             pod_paths.iter().filter(|pod_path| pod_path.kind == object.kind).collect();
-        let template = object.pod_template_path().filter(|_| paths_of_kind.is_empty());
+        let template = if paths_of_kind.is_empty() { object.pod_template_path() } else { None };
         let pods = match template {
             Some(path) => {
                 let path: Vec<_> = path.iter().copied().chain(["spec"]).collect();
@@ -70,13 +71,15 @@ pub(crate) fn images<'n>(
             unchecked_containers.extend(find_unchecked(object));
         }
         let title = object.display_name();
-        for (path, map) in pods.iter().filter(|_| template.is_none()) {
-            let single_image = crate::values::image(values, map, path);
-            images.extend(single_image.map(|image| Image { object: Some(title.clone()), ..image }));
+        if template.is_none() {
+            for (path, map) in &pods {
+                let single_image = crate::values::image(values, map, path);
+                images.extend(single_image.map(|image| Image { object: Some(title.clone()), ..image }));
+            }
         }
         images.extend(pods.iter().flat_map(|(path, spec)| pod_images(values, &title, path, spec)));
     }
-    (!objects.is_empty()).then_some((images, unchecked_containers))
+    if objects.is_empty() { None } else { Some((images, unchecked_containers)) }
 }
 
 /// Returns every node at a path. A list on the path expands to all its items.
@@ -146,7 +149,8 @@ fn find_unchecked(object: &Object) -> Vec<UncheckedContainers> {
         path: path.to_owned(),
         is_single_image,
     };
-    let (mut unchecked_containers, mut stack) = (Vec::new(), vec![(String::new(), object.node)]);
+    let mut unchecked_containers = Vec::new();
+    let mut stack = vec![(String::new(), object.node)];
     while let Some((path, node)) = stack.pop() {
         if is_custom && path.split('.').next() == Some("spec") && is_image(node) {
             unchecked_containers.push(unchecked_at(node.line, &path, true));

@@ -40,7 +40,7 @@ pub(crate) fn find_images<'n>(values: &ResolvedDocument<'n>, rules: &Rules) -> D
 fn kustomize_overrides<'n>(values: &ResolvedDocument<'n>) -> Option<&'n Node> {
     let images = values.get(values.root, "images")?;
     let is_override = |item: &Node| ["newTag", "newName", "digest"].iter().any(|key| item.get(key).is_some());
-    images.items().iter().any(is_override).then_some(images)
+    if images.items().iter().any(is_override) { Some(images) } else { None }
 }
 
 impl FileReport {

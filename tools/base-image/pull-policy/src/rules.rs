@@ -74,13 +74,18 @@ impl Rules {
         let mut findings = vec![self.check_policy(image)];
         match &parsed_name {
             ParsedName::Valid(reference) => {
-                let (tag, is_pinned) = (reference.tag.as_deref(), reference.digest.is_some());
-                let forbidden_match = tag.filter(|_| !is_pinned).and_then(|tag| {
-                    self.forbid_tag
-                        .iter()
-                        .find(|pattern| wildcard::matches(pattern, tag))
-                        .map(|pattern| (tag, pattern))
-                });
+                let tag = reference.tag.as_deref();
+                let is_pinned = reference.digest.is_some();
+                let forbidden_match = if is_pinned {
+                    None
+                } else {
+                    tag.and_then(|tag| {
+                        self.forbid_tag
+                            .iter()
+                            .find(|pattern| wildcard::matches(pattern, tag))
+                            .map(|pattern| (tag, pattern))
+                    })
+                };
                 if let Some((tag, pattern)) = forbidden_match {
                     let finding = TAG_RULE
                         .finding("", Status::Fail)

@@ -173,8 +173,8 @@ impl Templates {
             for chunk in line.text.split_inclusive(is_separator) {
                 let token = chunk.trim_end_matches(is_separator);
                 if !token.is_empty() && predicate(line, token) {
-                    let (before, after) =
-                        (&line.text[..offset], line.text[offset + token.len()..].trim_start());
+                    let before = &line.text[..offset];
+                    let after = line.text[offset + token.len()..].trim_start();
                     let is_assigned = after.starts_with(":=") || after.starts_with('=');
                     if before.rfind("{{") > before.rfind("}}") && !is_assigned {
                         uses.push(ValueUse { line, offset });

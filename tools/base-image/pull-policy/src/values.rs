@@ -114,7 +114,7 @@ impl<'n> ImageSearch<'_, 'n> {
                 (if tag.is_some() || has_digest { parts } else { ImageName::Single(node) }, node.line)
             };
         // A policy next to an `image:` mapping applies to that image.
-        let sibling_policy = parent.filter(|_| is_image).and_then(find_policy);
+        let sibling_policy = if is_image { parent.and_then(find_policy) } else { None };
         let (policy_key, policy_node) = find_policy(mapping)
             .or(sibling_policy)
             .map_or((POLICY_KEYS[1], None), |(policy_key, node)| (policy_key, Some(node)));

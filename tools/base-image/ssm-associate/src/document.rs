@@ -58,7 +58,8 @@ fn parse_spec(keys: &mut MappingReader) -> Option<Spec> {
     let timeout = keys.optional_or("timeout", 3600, parse_timeout_secs);
     let script = keys.optional("script", Field::text);
     let runs_immediately = now_field.as_ref().and_then(Field::boolean);
-    if let Some(field) = now_field.filter(|_| runs_immediately == Some(false))
+    if runs_immediately == Some(false)
+        && let Some(field) = now_field
         && !schedule.as_ref().is_some_and(|schedule| schedule.starts_with("cron("))
     {
         field.report("only a `cron(…)` schedule can wait; others start at once");
@@ -95,7 +96,8 @@ fn parse_targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
         }
         return Some(vec![("InstanceIds".to_owned(), vec!["*".to_owned()])]);
     }
-    let (mut targets, entries) = (Vec::new(), field.entries()?);
+    let mut targets = Vec::new();
+    let entries = field.entries()?;
     if entries.is_empty() || entries.len() > 5 {
         field.report("use 1 to 5 targets");
     }

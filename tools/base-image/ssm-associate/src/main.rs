@@ -167,7 +167,8 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
     let open_store = |options: &ReconcileArgs, run_context: &RunContext| {
         let mut store = Store::new(options.account.client(aws::SSM, run_context)?);
         if let Some((name, content)) = parsed_document.take() {
-            (store.should_warn, store.desired_content) = (should_warn, Some(content));
+            store.should_warn = should_warn;
+            store.desired_content = Some(content);
             store.find_conflict(&name, options.ownership.adopt)?;
         }
         Ok(store)

@@ -37,8 +37,10 @@ fn validate_cron(fields: &str) -> Result<Option<&'static str>, String> {
     }
     Ok(if cron.has_ended() {
         Some("its year is over, so it never runs")
+    } else if cron.months.len() < 12 {
+        Some("State Manager does not support months in a schedule")
     } else {
-        (cron.months.len() < 12).then_some("State Manager does not support months in a schedule")
+        None
     })
 }
 

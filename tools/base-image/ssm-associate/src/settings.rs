@@ -59,7 +59,8 @@ pub(crate) fn updatable_fields(association: &Value) -> Value {
 
 /// Whether an association has the desired settings, and the defaults of the optional ones that are omitted.
 pub(crate) fn is_up_to_date(live: &Value, desired: &Value) -> bool {
-    let (live, desired) = (updatable_fields(live), updatable_fields(desired));
+    let live = updatable_fields(live);
+    let desired = updatable_fields(desired);
     // AWS may add the bucket's region to `OutputLocation`, so the key prefix is compared separately.
     let key_prefix = |association: &Value| {
         association["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"]
@@ -109,8 +110,8 @@ pub(crate) fn merge(
     for (field, value) in desired.as_object().into_iter().flatten() {
         merged_association[field] = value.clone();
     }
-    if let Some(association_fields) =
-        merged_association.as_object_mut().filter(|_| desired["ScheduleExpression"].is_null())
+    if let Some(association_fields) = merged_association.as_object_mut()
+        && desired["ScheduleExpression"].is_null()
     {
         association_fields.retain(|field, _| !field.starts_with("Schedule"));
     }

@@ -88,7 +88,8 @@ fn instance_findings(
     name: &str,
 ) -> Result<Vec<Finding>> {
     let request = json!({"AssociationId": execution.association_id, "ExecutionId": execution.execution_id});
-    let (operation, field) = ("DescribeAssociationExecutionTargets", "AssociationExecutionTargets");
+    let operation = "DescribeAssociationExecutionTargets";
+    let field = "AssociationExecutionTargets";
     let targets = store.client.call_paginated(operation, &request, field);
     let targets = targets.context(format!("reading the results of {name}"))?;
     if targets.is_empty() {

@@ -50,7 +50,7 @@ impl<'a> ObjectRef<'a> {
     fn parse(name: &'a str) -> Self {
         match name.strip_prefix("document/") {
             Some(name) => Self::Document(name),
-            None => Self::Association(name.strip_prefix("association/").unwrap_or(name)),
+            None => Self::Association(name.trim_prefix("association/")),
         }
     }
 }
@@ -169,7 +169,8 @@ impl Store {
             && let Some((content, number)) =
                 self.get_document_version(name, "VersionName", &version_name(&wanted_content))?
         {
-            (self.latest_version, self.target_version) = (number, number.to_string());
+            self.latest_version = number;
+            self.target_version = number.to_string();
             return Ok(Some(content));
         }
         let latest_document = self.get_document_version(name, "DocumentVersion", "$LATEST")?;
@@ -200,7 +201,7 @@ impl Store {
                     None => return Err(error).context(format!("writing the document {name}")),
                 },
             };
-        self.restored_content = self.desired_content.is_none().then(|| content.clone());
+        self.restored_content = if self.desired_content.is_none() { Some(content.clone()) } else { None };
         Ok(())
     }
 
@@ -379,7 +380,9 @@ impl ObjectServer for Store {
     }
 
     fn list_orphans(&mut self, _: &[DesiredObject]) -> Result<Vec<String>> {
-        if let Some(association) = self.triggered_association.take().filter(|_| self.should_warn) {
+        if let Some(association) = self.triggered_association.take()
+            && self.should_warn
+        {
             self.warn_about_execution(&association);
         }
         Ok(Vec::new())

@@ -43,7 +43,8 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
     }
     let mut keys = field.mapping()?;
     let pattern = keys.optional("pattern", Field::text);
-    let (value_field, secret_field) = (keys.get("value"), keys.get("secret"));
+    let value_field = keys.get("value");
+    let secret_field = keys.get("secret");
     let content = match (&value_field, &secret_field) {
         (Some(value_field), None) => parse_content(value_field, pattern.as_deref()),
         (None, Some(secret_field)) => parse_secret_source(secret_field),

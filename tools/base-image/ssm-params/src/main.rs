@@ -179,7 +179,9 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
     // compared.
     let parsed_document = RefCell::new((BTreeMap::new(), BTreeMap::new()));
     let open_store = |args: &ReconcileArgs, run_context: &RunContext| {
-        let (prune, prune_secrets, adopt) = (args.prune, args.prune_secrets, args.ownership.adopt);
+        let prune = args.prune;
+        let prune_secrets = args.prune_secrets;
+        let adopt = args.ownership.adopt;
         let mut store =
             args.location.open_store(run_context, Options { mode, prune, prune_secrets, adopt })?;
         let (desired_parameters, secrets) = parsed_document.take();

@@ -17,7 +17,7 @@ impl FromStr for Prefix {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let path = text.strip_suffix('/').unwrap_or(text);
+        let path = text.trim_suffix('/');
         match path.strip_prefix('/') {
             Some(rest) if !rest.is_empty() => validate_name(path).map(Self),
             _ => Err("the prefix must be a path such as /base".to_owned()),

@@ -66,7 +66,8 @@ pub(crate) fn with_ownership_tags(
     if live.is_none_or(|live| live["Tags"].is_object()) {
         let is_tier_unmanaged =
             live.is_some_and(|live| live["Tier"] == ADVANCED_TIER && !is_claimed(live, "Tier"));
-        let tier = (merged_parameter["Tier"] == ADVANCED_TIER && !is_tier_unmanaged).then_some("Tier");
+        let tier =
+            if merged_parameter["Tier"] == ADVANCED_TIER && !is_tier_unmanaged { Some("Tier") } else { None };
         let configured_fields = RESETTABLE_FIELDS.into_iter().filter(|field| !desired[*field].is_null());
         tags::set_ownership(&mut merged_parameter, prefix, configured_fields.chain(tier));
     }

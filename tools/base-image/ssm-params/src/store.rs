@@ -150,13 +150,14 @@ impl Store {
             self.client.call_paginated::<Parameter>("GetParametersByPath", &request, "Parameters");
         for parameter in parameters.context(&context)? {
             // A parameter that was created between the two calls is picked up by the next run.
-            if let Some(object) =
-                live_parameters.get_mut(&parameter.name).filter(|_| parameter.r#type != SECURE_STRING)
+            if let Some(object) = live_parameters.get_mut(&parameter.name)
+                && parameter.r#type != SECURE_STRING
             {
                 object["Value"] = parameter.value.into();
             }
         }
-        (self.live_parameters, self.is_stale) = (live_parameters, false);
+        self.live_parameters = live_parameters;
+        self.is_stale = false;
         Ok(())
     }
 
@@ -183,7 +184,8 @@ impl Store {
                 }
             }
         }
-        (self.desired_parameters, self.secrets) = (desired, secrets);
+        self.desired_parameters = desired;
+        self.secrets = secrets;
         Ok(())
     }
 
@@ -206,8 +208,8 @@ impl Store {
             return self.put_parameter(name, object);
         };
         let context = format!("tagging {name}");
-        let (old_tags, transitional_tags) =
-            (parse_tags(&live["Tags"]), tags::transitional_tags(live, object));
+        let old_tags = parse_tags(&live["Tags"]);
+        let transitional_tags = tags::transitional_tags(live, object);
         tags::update(&mut self.client, name, &old_tags, &transitional_tags).context(&context)?;
         let refusal = self.put_parameter(name, object)?;
         let new_tags = if refusal.is_some() { old_tags } else { parse_tags(&object["Tags"]) };
@@ -467,10 +469,16 @@ impl ObjectServer for Store {
 
     fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
         if self.desired_parameters.contains_key(name) {
-            let owner = other_owner(live, &self.prefix.to_string()).filter(|_| !self.options.adopt)?;
+            if self.options.adopt {
+                return None;
+            }
+            let owner = other_owner(live, &self.prefix.to_string())?;
             return Some(refuse_owned(name, &owner));
         }
-        (live["Type"] == SECURE_STRING && !self.options.prune_secrets).then(|| RefusedChange {
+        if live["Type"] != SECURE_STRING || self.options.prune_secrets {
+            return None;
+        }
+        Some(RefusedChange {
             name: name.to_owned(),
             reason: "a secret that the document does not name, and undo could not bring back".to_owned(),
             fix: Some("--prune-secrets removes it".to_owned()),

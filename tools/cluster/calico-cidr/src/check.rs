@@ -102,7 +102,8 @@ impl Manifest<'_, '_> {
     fn check_block_size(&self, setting: &Setting) -> Option<Finding> {
         let is_ipv6 = setting.family == Some(Family::V6);
         let (min, max, default) = if is_ipv6 { (116, 128, 122) } else { (20, 32, 26) };
-        let configured_size = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
+        let configured_size =
+            if setting.state == SettingState::Active { setting.value.as_deref() } else { None };
         let block_size = configured_size.map_or(Some(default), |text| text.parse::<u8>().ok());
         let Some(block_size) = block_size.filter(|block_size| (min..=max).contains(block_size)) else {
             let want = Some(format!("{min} to {max}"));
@@ -113,7 +114,10 @@ impl Manifest<'_, '_> {
         let expected_size = if is_ipv6 { cni.block_size6 } else { cni.block_size };
         let is_required = setting.install_method != InstallMethod::Canal
             && (!is_ipv6 || self.pod_cidr(setting.family).is_some());
-        (is_required && block_size != expected_size).then(|| Finding {
+        if !is_required || block_size == expected_size {
+            return None;
+        }
+        Some(Finding {
             current: Some(block_size.to_string()),
             want: Some(expected_size.to_string()),
             fix: Some(SET_COMMAND.into()),
@@ -138,12 +142,16 @@ impl Manifest<'_, '_> {
         let current_method = Some(method.to_owned());
         let Some(vip) = platform.network.vips.iter().find(|vip| can_detect_vip(method, **vip)) else {
             let finding = self.fail(setting, "autodetect", "not how the platform finds a node's address");
-            return differs.then(|| Finding {
-                current: current_method,
-                want: expected_method,
-                fix: Some(SET_COMMAND.into()),
-                ..finding
-            });
+            return if differs {
+                Some(Finding {
+                    current: current_method,
+                    want: expected_method,
+                    fix: Some(SET_COMMAND.into()),
+                    ..finding
+                })
+            } else {
+                None
+            };
         };
         let is_vip_on_nodes =
             platform.balancers().any(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
@@ -179,20 +187,27 @@ impl Manifest<'_, '_> {
         let is_ipv6_only = platform.hosts.iter().all(|host| host.ip.is_none());
         let max_mtu = platform.network.mtu
             - overhead.overhead_bytes(if is_ipv6_only { Family::V6 } else { Family::V4 });
-        (mtu > max_mtu).then(|| Finding {
-            want: Some(format!("0 (Calico detects it), or at most {max_mtu}")),
-            reference: Some("projectcalico/calico#9718".into()),
-            ..self.fail(
-                setting,
-                "mtu",
-                format!("network.mtu {} leaves {max_mtu} for pods", platform.network.mtu),
-            )
-        })
+        if mtu > max_mtu {
+            Some(Finding {
+                want: Some(format!("0 (Calico detects it), or at most {max_mtu}")),
+                reference: Some("projectcalico/calico#9718".into()),
+                ..self.fail(
+                    setting,
+                    "mtu",
+                    format!("network.mtu {} leaves {max_mtu} for pods", platform.network.mtu),
+                )
+            })
+        } else {
+            None
+        }
     }
 
     fn check_assign_ipv6(&self, setting: &Setting) -> Option<Finding> {
         let has_ipv6_pool = self.active(SettingKind::Cidr, Some(Family::V6)).next().is_some();
-        (has_ipv6_pool && setting.value.as_deref() != Some("true")).then(|| Finding {
+        if !has_ipv6_pool || setting.value.as_deref() == Some("true") {
+            return None;
+        }
+        Some(Finding {
             want: Some("\"assign_ipv6\": \"true\" beside \"type\": \"calico-ipam\"".into()),
             fix: Some("calico-cidr set --cidr, with the network of IPv6".into()),
             reference: Some("Calico: configure dual stack or IPv6 only".into()),

@@ -80,7 +80,8 @@ impl EditResult {
 
 impl EditArgs {
     pub(crate) fn edit(&self) -> cli::Result<EditResult> {
-        let (values, file) = (&self.values, &self.source.file);
+        let values = &self.values;
+        let file = &self.source.file;
         ensure_single_stdin([Some(file), self.source.pools.as_ref(), values.platform.as_ref()])?;
         let platform =
             values.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
@@ -96,8 +97,8 @@ impl EditArgs {
             edited_text =
                 calico::set_image_repository(&edited_text, repository).context(format!("editing {file}"))?;
         }
-        if let Some((reason, hint)) =
-            yaml::manifests::edit_protection(&original_text).filter(|_| edited_text != original_text)
+        if let Some((reason, hint)) = yaml::manifests::edit_protection(&original_text)
+            && edited_text != original_text
         {
             return Err(Error::invalid(format!("editing {file}"), reason).hint(hint));
         }

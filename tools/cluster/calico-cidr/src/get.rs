@@ -13,7 +13,7 @@ pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> 
         let is_unused =
             setting.install_method == InstallMethod::Canal && setting.state == SettingState::Absent;
         let value = setting.value.clone();
-        (!is_unused).then(|| setting_record(setting, file, name, value))
+        if is_unused { None } else { Some(setting_record(setting, file, name, value)) }
     });
     let encapsulations = pool_encapsulations(settings)
         .into_iter()
@@ -23,7 +23,7 @@ pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> 
         let effective = config.encap.map(|encap| encap_name(encap).to_owned());
         let record = setting_record(config.setting, file, "encap", Some(value));
         CalicoSetting {
-            value: record.value.filter(|_| config.setting.state == SettingState::Active),
+            value: if config.setting.state == SettingState::Active { record.value } else { None },
             effective,
             ..record
         }
@@ -74,7 +74,7 @@ fn setting_record(setting: &Setting, file: &Input, name: &str, value: Option<Str
         effective: value
             .clone()
             .filter(|_| is_active)
-            .or_else(|| default_value.filter(|_| !is_active).map(str::to_owned)),
+            .or_else(|| if is_active { None } else { default_value.map(str::to_owned) }),
         value,
     }
 }

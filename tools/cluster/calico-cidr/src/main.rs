@@ -188,9 +188,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Get { file } => {
             let manifest_text = file.read_text(MAX_INPUT_BYTES)?;
             let stream = parse(&manifest_text, file)?;
-            get::records(&read_settings(&stream, file)?, file)
-                .iter()
-                .try_for_each(|record| out.emit(record))?;
+            for record in &get::records(&read_settings(&stream, file)?, file) {
+                out.emit(record)?;
+            }
             Ok(Answer::Yes)
         }
         Command::Check { platform, source } => {
@@ -255,7 +255,7 @@ fn check_manifest(
 
 fn change_record(file: &Input, before: &str, after: &str) -> Change {
     let file_name = file.to_string();
-    let path = matches!(file, Input::File(_)).then(|| file_name.clone());
+    let path = if matches!(file, Input::File(_)) { Some(file_name.clone()) } else { None };
     let diff = similar::TextDiff::from_lines(before, after)
         .unified_diff()
         .header(&file_name, &file_name)

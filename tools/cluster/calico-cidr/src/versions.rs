@@ -97,11 +97,10 @@ fn tag_version(image: &str) -> Option<SemanticVersion> {
 /// numbers are unrelated.
 fn installed_by_operator(operator: &SemanticVersion) -> Option<SemanticVersion> {
     let [major, minor, _] = operator.numbers;
-    (major == 1 && (30..=42).contains(&minor) && minor.is_multiple_of(2)).then(|| SemanticVersion {
-        numbers: [3, minor / 2 + 11, 0],
-        prerelease: String::new(),
-        precision: 2,
-    })
+    if major != 1 || !(30..=42).contains(&minor) || !minor.is_multiple_of(2) {
+        return None;
+    }
+    Some(SemanticVersion { numbers: [3, minor / 2 + 11, 0], prerelease: String::new(), precision: 2 })
 }
 
 /// Compares the numbers that both versions specify.
@@ -199,8 +198,11 @@ fn check_kubernetes(calico: &SemanticVersion, kubernetes: &SemanticVersion) -> O
         current: Some(kubernetes.to_string()),
         want: Some(format!("1.{oldest} to 1.{newest}")),
         why: format!("Calico {} {verb} tested with this version of Kubernetes", name(calico)),
-        fix: (status == Status::Warn)
-            .then(|| "set cluster.cni.calico to a release that lists this Kubernetes".into()),
+        fix: if status == Status::Warn {
+            Some("set cluster.cni.calico to a release that lists this Kubernetes".into())
+        } else {
+            None
+        },
         reference: Some(REQUIREMENTS_URL.into()),
         ..Finding::default()
     })

@@ -169,9 +169,11 @@ impl CertificateChecker<'_> {
         };
         let has_any_host_san = || hosts.iter().any(|host| host.addresses().any(|address| has_san(&address)));
         if let (Some(host), Some(address)) = (hosts.iter().find(is_server_host), server_ip) {
-            findings.extend((!has_san(&address)).then(|| missing_san(address, &host.name)));
-        } else if let Some(example) =
-            hosts.iter().find_map(|host| host.addresses().next()).filter(|_| !has_any_host_san())
+            if !has_san(&address) {
+                findings.push(missing_san(address, &host.name));
+            }
+        } else if let Some(example) = hosts.iter().find_map(|host| host.addresses().next())
+            && !has_any_host_san()
         {
             // The certificate's host is unknown, but it must be valid for at least one of these hosts.
             findings.push(missing_san(example, "any host of the platform, such as"));
@@ -223,11 +225,13 @@ fn check_key(entry: &ChainEntry) -> Option<Finding> {
     let Origin::File { path, .. } = &entry.origin else { return None };
     let key_path = path.with_extension("key");
     let public_key = pki::x509::public_key(&files::read(&key_path, 1 << 16).ok()?).ok()?;
-    (public_key != entry.chain[0].public_key).then(|| {
-        let reason = format!("the key in {} belongs to another certificate", key_path.display());
-        let fix = Some("restore the matching key, or renew both".to_owned());
-        Finding { fix, ..failed_finding(entry, "key-mismatch", Severity::Critical, reason) }
-    })
+    if public_key == entry.chain[0].public_key {
+        return None;
+    }
+
+    let reason = format!("the key in {} belongs to another certificate", key_path.display());
+    let fix = Some("restore the matching key, or renew both".to_owned());
+    Some(Finding { fix, ..failed_finding(entry, "key-mismatch", Severity::Critical, reason) })
 }
 
 /// Checks that a static pod was started after its file was written. The served certificate does not show this:

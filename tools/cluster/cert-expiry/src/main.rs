@@ -145,9 +145,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let records = record::certificate_records(scan.chains.iter(), checker.now);
     let copies = record::certificate_records(scan.superseded.iter().map(|(entry, _)| entry), checker.now);
-    records.iter().chain(&copies).try_for_each(|record| out.emit(record))?;
+    for record in records.iter().chain(&copies) {
+        out.emit(record)?;
+    }
     let findings = checker.findings(&scan);
-    findings.iter().try_for_each(|finding| out.emit(finding))?;
+    for finding in &findings {
+        out.emit(finding)?;
+    }
     options.metrics.write_families(&metrics::metric_families(&records, &findings))?;
     match (scan.errors, scan.unreachable.first()) {
         (errors, _) if !errors.is_empty() => {

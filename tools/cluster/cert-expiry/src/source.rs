@@ -197,7 +197,7 @@ impl Scan {
                 file_text.contains("-----BEGIN ") && !file_text.contains("-----BEGIN CERTIFICATE-----");
             match parse_certificates(&file_bytes) {
                 Ok(chain) => {
-                    let link_target = path.is_symlink().then(|| fs::canonicalize(path).ok()).flatten();
+                    let link_target = if path.is_symlink() { fs::canonicalize(path).ok() } else { None };
                     let origin = Origin::File { path: path.to_owned(), link_target };
                     self.chains.push(ChainEntry { source, origin, source_index, chain });
                 }
@@ -211,9 +211,9 @@ impl Scan {
         } else if is_explicit || file_text.contains("clusters") {
             match pki::x509::kubeconfig_certificates(&file_text) {
                 Ok(entries) => {
-                    entries
-                        .into_iter()
-                        .for_each(|entry| self.add_kubeconfig_entry(path, entry, source_index));
+                    for entry in entries {
+                        self.add_kubeconfig_entry(path, entry, source_index);
+                    }
                 }
                 Err(problems) => {
                     self.errors.extend(problems.iter().map(|problem| format!("{source}: {problem}")));
@@ -256,7 +256,8 @@ impl Scan {
             handles.collect::<Vec<_>>().into_iter().map(thread::ScopedJoinHandle::join).collect()
         });
         for ((source_index, server), result) in servers.iter().zip(fetch_results) {
-            let (source, origin) = (server.to_string(), Origin::Server((*server).clone()));
+            let source = server.to_string();
+            let origin = Origin::Server((*server).clone());
             match result.unwrap_or_else(|_| Err(FetchError::Invalid("no certificate found".into()))) {
                 Ok(chain) => {
                     self.chains.push(ChainEntry { source, origin, source_index: *source_index, chain });

@@ -44,8 +44,11 @@ pub(crate) fn files_in_use(chains: &[ChainEntry]) -> Vec<FileInUse> {
                 process.as_ref().map_or_default(|process| pods.modified_since_start(process, &files));
             for file in &files {
                 let location = fs::canonicalize(node.path(file)).ok();
-                let outdated_since =
-                    process.as_ref().map(|process| process.started_at).filter(|_| modified.contains(file));
+                let outdated_since = if modified.contains(file) {
+                    process.as_ref().map(|process| process.started_at)
+                } else {
+                    None
+                };
                 let scanned = scanned_files.iter().filter(|(path, _)| Some(path) == location.as_ref());
                 in_use.extend(scanned.map(|(_, source)| FileInUse {
                     pod,

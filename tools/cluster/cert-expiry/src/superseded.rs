@@ -34,7 +34,8 @@ pub(crate) fn find_replacement<'a>(copy: &ChainEntry, chains: &'a [ChainEntry]) 
         {
             return true;
         }
-        let (copy_words, words) = (path_words(copy_path), path_words(path));
+        let copy_words = path_words(copy_path);
+        let words = path_words(path);
         let is_marked = has_copy_word(&copy_words, &words);
         let is_variant =
             || is_extension_of(&copy_words, &words) && has_names_of(new, old) && signed_by_same_cas(new);

@@ -70,7 +70,8 @@ impl Artifact {
     }
 
     fn new(kind: Kind, name: &str, source: Source, file_name: String) -> Self {
-        let (name, lock_name) = (name.to_owned(), source.to_string());
+        let name = name.to_owned();
+        let lock_name = source.to_string();
         Self {
             kind,
             name,

@@ -53,7 +53,8 @@ impl<'a> Fetcher<'a> {
             Source::Urls(urls) => &urls[..],
             Source::File(_) => &[],
         };
-        let (mut parts, mut missing) = (Vec::new(), None);
+        let mut parts = Vec::new();
+        let mut missing = None;
         for url in urls {
             let retry =
                 Retry::new(Duration::from_millis(300), Duration::from_secs(1)).max_attempts(MAX_ATTEMPTS);
@@ -69,7 +70,9 @@ impl<'a> Fetcher<'a> {
                 Err(error) => return Err(failure(error).hint(OFFLINE_HINT)),
             }
         }
-        if let Some(error) = missing.filter(|_| parts.is_empty()) {
+        if parts.is_empty()
+            && let Some(error) = missing
+        {
             return Err(error);
         }
         let is_authentic = parts.iter().all(|part| part.is_authentic);
@@ -84,7 +87,8 @@ impl<'a> Fetcher<'a> {
             return Ok(Fetched { content: files::read(path.as_ref(), MAX_FILE_BYTES)?, is_authentic: true });
         }
         let deadline = Instant::now() + TIMEOUT;
-        let (mut url, mut is_authentic) = (url.to_owned(), !self.tls.insecure);
+        let mut url = url.to_owned();
+        let mut is_authentic = !self.tls.insecure;
         for _ in 0..MAX_REDIRECTS {
             is_authentic &= url.starts_with("https://");
             let response = Client::new(&Options { proxy: self.proxy(&url), ..self.options.clone() })?

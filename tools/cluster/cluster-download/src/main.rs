@@ -136,7 +136,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         is_recording: args.out.is_none(),
         comparison_time_left: COMPARISON_TIMEOUT,
     };
-    let (mut answer, mut errors) = (Answer::Yes, Vec::new());
+    let mut answer = Answer::Yes;
+    let mut errors = Vec::new();
     for artifact in artifact::list(&platform, args)? {
         match store.provide(&artifact) {
             Ok(Ok(download)) => out.emit(&download)?,
@@ -147,7 +148,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     // Neither a wrong file nor an invalid document may pass for a missing network.
     errors.sort_by_key(|error| std::cmp::Reverse(error.status()));
     let last_error = if answer == Answer::Yes { errors.pop() } else { None };
-    errors.iter().for_each(|error| cli::warn(error.to_string()));
+    for error in &errors {
+        cli::warn(error.to_string());
+    }
     last_error.map_or(Ok(answer), Err)
 }
 
@@ -192,7 +195,7 @@ impl Store<'_> {
             return Ok(Ok(record(path, &content, Verification::Document)));
         }
         let saved_path = self.saved.join(&artifact.file_name);
-        let saved = saved_path.exists().then(|| read(&saved_path)).transpose()?;
+        let saved = if saved_path.exists() { Some(read(&saved_path)?) } else { None };
         let fetched = match &saved {
             None => Some(self.fetcher.fetch(artifact)?),
             Some(key) if artifact.is_key() && trust::has_expired(key) => self.renew_key(artifact),

@@ -51,7 +51,7 @@ pub(crate) fn verify(
     };
     let refuse = |rule: Rule, expected: &[String], otherwise: &str| {
         let mut finding = rule.finding(&artifact.name, Status::Fail).with_current(identities.join(", "));
-        finding.want = (!expected.is_empty()).then(|| expected.join(", "));
+        finding.want = if expected.is_empty() { None } else { Some(expected.join(", ")) };
         finding.fix(format!("if its publisher confirms it, add {field}{otherwise}"));
         finding.reference(artifact.source.to_string());
         Err(Box::new(finding))

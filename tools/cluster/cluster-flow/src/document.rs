@@ -78,7 +78,8 @@ impl Document {
 /// Returns the document without the add-ons' values. With fast failover the balancers check Traefik by HTTP, so they
 /// must know of it.
 fn for_hosts(platform: &Platform) -> Platform {
-    let traefik = platform.built_in_addon("traefik").filter(|_| platform.cluster.failover == Failover::Fast);
+    let traefik =
+        if platform.cluster.failover == Failover::Fast { platform.built_in_addon("traefik") } else { None };
     let without_values =
         |addon: &Addon| Addon { values: Map::new(), secret_values: Map::new(), ..addon.clone() };
     let mut shared = platform.without_addons();

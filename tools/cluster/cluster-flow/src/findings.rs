@@ -51,7 +51,8 @@ impl Findings {
 
 impl HostFinding {
     pub(crate) fn with_values(mut self, current: Option<&str>, want: Option<&str>) -> Self {
-        (self.current, self.want) = (current.map(str::to_owned), want.map(str::to_owned));
+        self.current = current.map(str::to_owned);
+        self.want = want.map(str::to_owned);
         self
     }
 }
@@ -102,7 +103,8 @@ impl Run {
     /// Prints a finding that neither stops the run nor changes its status.
     pub(crate) fn warn(&mut self, host: &str, check: &str, why: impl Display, fix: impl Display) {
         let mut finding = self.finding(host, check, why, fix);
-        (finding.status, finding.severity) = (Status::Warn, Severity::Medium);
+        finding.status = Status::Warn;
+        finding.severity = Severity::Medium;
         self.report.records(&[finding]);
     }
 
@@ -200,6 +202,7 @@ impl Run {
 }
 
 pub(crate) fn change(target: &str, path: &str, action: Action) -> Change {
-    let (target, path) = (target.to_owned(), Some(path.to_owned()));
+    let target = target.to_owned();
+    let path = Some(path.to_owned());
     Change { target, path, action, before_sha256: None, after_sha256: None, diff: None }
 }

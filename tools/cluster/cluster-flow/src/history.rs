@@ -41,10 +41,13 @@ impl Run {
         if changes.is_empty() && self.has_lock && self.is_applying && self.report.change_count > 0 {
             changes.push(plural(self.report.change_count, "step"));
         }
-        let state = match status {
-            _ if is_complete => "done",
-            128.. => "interrupted",
-            _ => "failed",
+        let state = if is_complete {
+            "done"
+        } else {
+            match status {
+                128.. => "interrupted",
+                _ => "failed",
+            }
         };
         if !changes.is_empty() {
             self.note(state, &changes).ok();

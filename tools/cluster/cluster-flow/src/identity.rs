@@ -47,13 +47,16 @@ impl Run {
     pub(crate) fn find_wrong_machines(&self, hosts: &Hosts) -> Vec<HostFinding> {
         let machines: BTreeMap<_, _> =
             hosts.iter().filter_map(|host| Some((host.name(), host.machine()?))).collect();
-        let (entries, mut owners, mut findings) = (self.inventory.name_set(), BTreeMap::new(), Vec::new());
+        let entries = self.inventory.name_set();
+        let mut owners = BTreeMap::new();
+        let mut findings = Vec::new();
         let has_name_of_other_entry = |entry: &str| {
             let name = machines.get(entry).map(|machine| machine.short_name());
             name.is_some_and(|name| name != entry && entries.contains(name.as_str()))
         };
         for (host, machine) in hosts.iter().filter_map(|host| Some((host, host.machine()?))) {
-            let (name, cluster) = (machine.short_name(), self.cluster());
+            let name = machine.short_name();
+            let cluster = self.cluster();
             // A clone keeps the name of its original, and a new machine may have a name that has been passed on.
             let is_swapped = has_name_of_other_entry(host.name())
                 && machines.get(name.as_str()).is_none_or(|namesake| namesake.short_name() != name)

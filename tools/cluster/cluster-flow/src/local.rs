@@ -141,7 +141,8 @@ pub(crate) struct Started(Option<Box<dyn Process>>);
 impl Started {
     pub(crate) fn wait(self) -> Outcome<Reply> {
         let Some(mut process) = self.0 else { return Ok(Reply::default()) };
-        let (mut text, mut messages) = (String::new(), String::new());
+        let mut text = String::new();
+        let mut messages = String::new();
         let status = process.wait(&mut |stream, line| {
             let output = if stream == Stream::Stdout { &mut text } else { &mut messages };
             output.extend([line, "\n"]);
@@ -153,7 +154,8 @@ impl Started {
 impl Run {
     /// Returns the paths of these programs, or ends the run if one is not in the `PATH`.
     pub(crate) fn require_programs(&self, names: &[&str]) -> cli::Result<Vec<String>> {
-        let (mut paths, mut absent) = (Vec::new(), Vec::new());
+        let mut paths = Vec::new();
+        let mut absent = Vec::new();
         for name in names {
             match self.system.find(name) {
                 Some(path) => paths.push(path.display().to_string()),

@@ -44,7 +44,10 @@ pub(crate) struct HostState {
 impl HostState {
     /// A login shell may print a banner before the record.
     fn find(result: &HostResult) -> Option<Self> {
-        let mut lines = result.stdout.as_deref().filter(|_| result.error.is_none())?.lines();
+        if result.error.is_some() {
+            return None;
+        }
+        let mut lines = result.stdout.as_deref()?.lines();
         serde_json::from_str(lines.find(|line| Outline::parse(line).record == "node-state")?).ok()
     }
 }
@@ -75,7 +78,9 @@ impl Run {
                 .stop_with(&Reply { status: if reply.status < 2 { 3 } else { reply.status }, ..reply });
         }
         let mut hosts = hosts.clone();
-        hosts.iter_mut().for_each(|host| host.state = results.get(host.name()).and_then(HostState::find));
+        for host in hosts.iter_mut() {
+            host.state = results.get(host.name()).and_then(HostState::find);
+        }
         Ok((hosts, results, reply))
     }
 
@@ -120,7 +125,8 @@ impl Run {
             host.state = states.remove(host.name()).flatten().filter(|state| state.uid == 0);
         }
         self.has_logged_in = true;
-        let (mut down, mut failed) = (Vec::new(), BTreeSet::new());
+        let mut down = Vec::new();
+        let mut failed = BTreeSet::new();
         for host in self.inventory.selected().filter(|host| host.state.is_none()).iter() {
             let Some(result) = by_name.get(host.name()) else { continue };
             failed.extend(result.error.and(Some(&result.host)));

@@ -174,7 +174,7 @@ fn parser_error(flow: &str, error: &clap::Error) -> Error {
 }
 
 fn parse_positive(text: &str) -> Option<u64> {
-    text.parse().ok().filter(|_| !text.starts_with(['0', '+']))
+    if text.starts_with(['0', '+']) { None } else { text.parse().ok() }
 }
 
 fn parse_count_or_percent(text: &str) -> Result<String, &'static str> {

@@ -57,7 +57,9 @@ impl Report {
         if let Some(held) = &mut self.held {
             held.push((stream, line.to_owned()));
         } else if self.is_text() && (stream == Stream::Stdout || self.terminal.is_shared) {
-            self.renderer.push(line).iter().for_each(|text| self.system.print(Stream::Stdout, text));
+            for text in &self.renderer.push(line) {
+                self.system.print(Stream::Stdout, text);
+            }
         } else {
             if stream == Stream::Stdout && self.has_total_message() {
                 self.renderer.push(line);
@@ -67,17 +69,23 @@ impl Report {
     }
 
     pub(crate) fn replay(&mut self, lines: &Lines) {
-        lines.iter().for_each(|(stream, line)| self.line(*stream, line));
+        for (stream, line) in lines {
+            self.line(*stream, line);
+        }
     }
 
     /// Passes on records that a command has printed.
     pub(crate) fn lines(&mut self, lines: impl IntoIterator<Item = impl AsRef<str>>) {
-        lines.into_iter().for_each(|line| self.line(Stream::Stdout, line.as_ref()));
+        for line in lines {
+            self.line(Stream::Stdout, line.as_ref());
+        }
     }
 
     /// Passes on a command's standard error.
     pub(crate) fn messages(&mut self, text: &str) {
-        text.lines().for_each(|line| self.line(Stream::Stderr, line));
+        for line in text.lines() {
+            self.line(Stream::Stderr, line);
+        }
     }
 
     pub(crate) fn records<T: Serialize>(&mut self, records: &[Hosted<T>]) {
@@ -89,7 +97,9 @@ impl Report {
     }
 
     pub(crate) fn error(&mut self, error: &Error) {
-        error.messages().for_each(|message| self.message(message));
+        for message in error.messages() {
+            self.message(message);
+        }
         if let Some(hint) = error.hint_text() {
             self.messages(&format!("hint: {hint}"));
         }
@@ -120,12 +130,12 @@ impl Report {
     pub(crate) fn finish(&mut self, status: u8, is_complete: bool) {
         let total = self.renderer.total(status, is_complete);
         if self.is_text() {
-            self.renderer
-                .flush()
-                .iter()
-                .chain(&total)
-                .for_each(|text| self.system.print(Stream::Stdout, text));
-        } else if let Some(total) = total.filter(|_| self.has_total_message()) {
+            for text in self.renderer.flush().iter().chain(&total) {
+                self.system.print(Stream::Stdout, text);
+            }
+        } else if self.has_total_message()
+            && let Some(total) = total
+        {
             self.system.print(Stream::Stderr, &total);
         }
         if let Some(line) = &self.closing_line {

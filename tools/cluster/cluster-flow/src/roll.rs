@@ -57,7 +57,9 @@ impl Run {
         let selector = self.selector(&self.available(hosts));
         let mut line =
             words(&["node-roll", subcommand, "--commands", &self.commands_dir(), "--select", &selector]);
-        line.extend((!roll.name.is_empty()).then(|| format!("--name={}", roll.name)));
+        if !roll.name.is_empty() {
+            line.push(format!("--name={}", roll.name));
+        }
         let downtime = flag("allow-downtime", self.options.allow_downtime)
             .into_iter()
             .filter(|flag| !roll.options.contains(flag));
@@ -67,7 +69,9 @@ impl Run {
         );
         line.extend(words(&["--snapshot", &self.work.snapshot(), &self.document.path]));
         if let Some(args) = roll.step.as_ref().map(Remote::to_args) {
-            line.extend(args.contains(&Arg::NoTimeout).then(|| format!("--host-timeout={NO_TIME_LIMIT}")));
+            if args.contains(&Arg::NoTimeout) {
+                line.push(format!("--host-timeout={NO_TIME_LIMIT}"));
+            }
             // Each run has another directory, and must still recognise the hosts that are done.
             let stable_args = args.iter().filter(|arg| **arg != Arg::NoTimeout);
             line.extend(stable_args.map(|arg| format!("--journal-step={}", arg.render(SHARED_DIR))));
@@ -142,7 +146,9 @@ impl Run {
             return self.stop_with(&reply);
         }
         self.report.records(&warnings);
-        findings.iter_mut().for_each(|finding| finding.severity = Severity::Critical);
+        for finding in &mut findings {
+            finding.severity = Severity::Critical;
+        }
         if self.is_plan() { &mut self.findings.missing } else { &mut self.findings.differences }
             .extend(findings);
         Ok(())

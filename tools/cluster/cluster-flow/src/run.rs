@@ -145,7 +145,8 @@ impl Run {
         if self.options.has_arguments || !self.system.terminal().has_stderr {
             return Ok(());
         }
-        let (hosts, seconds) = (plural(self.inventory.len(), "host"), NOTICE_DELAY.as_secs());
+        let hosts = plural(self.inventory.len(), "host");
+        let seconds = NOTICE_DELAY.as_secs();
         self.report.message(format!(
             "about to {action} the cluster {} ({hosts}, {})",
             self.cluster(),

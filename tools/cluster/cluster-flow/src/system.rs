@@ -126,7 +126,7 @@ impl Drop for ChildProcess {
 impl System for Machine {
     /// The program stays in this process group, so that a kill of the job ends it too.
     fn start(&self, words: &[String], stdin: Option<&str>) -> Outcome<Box<dyn Process>> {
-        let stop = (!self.is_cleaning_up.get()).then(|| Rc::clone(&self.stop));
+        let stop = if self.is_cleaning_up.get() { None } else { Some(Rc::clone(&self.stop)) };
         if let Some((lock, stop)) = self.lock.get().zip(stop.as_deref()) {
             lock.confirm(stop)?;
         }

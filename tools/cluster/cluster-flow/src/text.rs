@@ -96,7 +96,10 @@ fn short_diff(diff: &str) -> Option<String> {
     let is_changed =
         |line: &&str| line.starts_with(['+', '-']) && !line.starts_with("+++ ") && !line.starts_with("--- ");
     let lines: Vec<_> = diff.lines().filter(is_changed).collect();
-    (diff.len() < MAX_DIFF_BYTES && (1..=MAX_DIFF_LINES).contains(&lines.len())).then(|| lines.join("\n"))
+    if diff.len() >= MAX_DIFF_BYTES || !(1..=MAX_DIFF_LINES).contains(&lines.len()) {
+        return None;
+    }
+    Some(lines.join("\n"))
 }
 
 fn describe_backup(backup: &VolumeBackup) -> String {
@@ -161,11 +164,7 @@ impl Renderer {
         match kind.as_str() {
             "" if line.starts_with('[') => lines.push(printable(line)),
             "" if line.starts_with("hint: ") => lines.extend(self.wrap("      ", 12, line)),
-            "" => lines.extend(self.wrap(
-                "  ",
-                6,
-                line.strip_prefix(&format!("{}: ", self.tool)).unwrap_or(line),
-            )),
+            "" => lines.extend(self.wrap("  ", 6, line.trim_prefix(&format!("{}: ", self.tool)))),
             _ => {
                 let text = self.describe(&kind, line).unwrap_or_else(|_| line.to_owned());
                 lines.extend(self.wrap("  ", 6, &text));
@@ -179,7 +178,7 @@ impl Renderer {
         if let Some(action) = &entry.action {
             let shows_diff =
                 action == "update" || entry.path.as_ref().is_some_and(|path| path.starts_with("/usr/bin/"));
-            entry.diff = entry.diff.as_deref().filter(|_| shows_diff).and_then(short_diff);
+            entry.diff = if shows_diff { entry.diff.as_deref().and_then(short_diff) } else { None };
             entry.path = entry.path.or(entry.target.take());
             self.changes += 1;
             self.changed_hosts.insert(subject.clone());
@@ -232,10 +231,7 @@ impl Renderer {
             self.wrap("  ", 6, &format!("{status} {} ({}): {text}", entry.check, list_hosts(hosts, 40)));
         // The flow runs these commands itself.
         let is_own_step = |fix: &str| {
-            let command = fix
-                .trim_end_matches(" continues")
-                .strip_prefix('`')
-                .and_then(|rest| rest.strip_suffix(" apply`"));
+            let command = fix.trim_end_matches(" continues").strip_circumfix('`', " apply`");
             command.is_some_and(|command| !command.contains(' '))
         };
         let fix = entry
@@ -351,7 +347,9 @@ impl Renderer {
         if totals.is_empty() && self.others == 0 && !(is_stopped && self.is_plan) {
             totals.push("no changes".into());
         }
-        totals.extend((self.findings > 0).then(|| plural(self.findings, "finding")));
+        if self.findings > 0 {
+            totals.push(plural(self.findings, "finding"));
+        }
         Some(if totals.is_empty() { outcome.into() } else { format!("{outcome}: {}", totals.join(", ")) })
     }
 }

@@ -41,8 +41,11 @@ impl Run {
     }
 
     pub(crate) fn verify_command(&self) -> Remote {
-        let skip =
-            (!self.skipped_checks.is_empty()).then(|| format!("--skip={}", self.skipped_checks.join(",")));
+        let skip = if self.skipped_checks.is_empty() {
+            None
+        } else {
+            Some(format!("--skip={}", self.skipped_checks.join(",")))
+        };
         Remote::command("cluster-verify", "run")
             .args(["--kubeconfig", ADMIN_CONF])
             .args(skip)
@@ -60,7 +63,8 @@ impl Run {
     fn evaluate_verification(&mut self, reply: &Reply) -> Outcome<bool> {
         let ignored = self.inventory.without(&self.selected());
         let ignored = ignored.name_set();
-        let (mut findings, others) = (reply.findings()?, reply.without("finding"));
+        let mut findings = reply.findings()?;
+        let others = reply.without("finding");
         let has_verdict = !findings.is_empty();
         findings.retain(|finding| !ignored.contains(finding.target.as_str()));
         let unchecked: Vec<_> =

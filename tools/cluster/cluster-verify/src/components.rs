@@ -127,8 +127,8 @@ struct Survey<'a> {
 }
 
 pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
-    let (platform, name) =
-        (args.file.parse_document(platform::parse)?, cli::host_name(args.host.as_deref())?);
+    let platform = args.file.parse_document(platform::parse)?;
+    let name = cli::host_name(args.host.as_deref())?;
     let unknown = || {
         Error::invalid(format!("reading {}", args.file), format!("no host is called {name}"))
             .hint("use --host")
@@ -136,7 +136,8 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
     let host = platform.host(&name).ok_or_else(unknown)?;
     let mut survey = Survey { args, host, rates: Rates::load(&args.state), findings: Vec::new() };
     if host.has_role(Role::ControlPlane) {
-        let (config, cluster) = (args.cluster.config()?, &platform.cluster);
+        let config = args.cluster.config()?;
+        let cluster = &platform.cluster;
         survey.check_server(
             "kube-apiserver",
             &config,
@@ -157,7 +158,9 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
     if args.state.path().is_some() && maintenance::identify::etcd_hosts(&platform).contains(&host) {
         survey.check_etcd(&platform.cluster.etcd.flags)?;
     }
-    if let Some(balancing) = platform.load_balancing.as_ref().filter(|_| host.has_role(Role::Lb)) {
+    if host.has_role(Role::Lb)
+        && let Some(balancing) = &platform.load_balancing
+    {
         let response = balancer::haproxy::Socket::new(&balancing.stats_socket)
             .execute("show stat typed", survey.deadline());
         if let Some((_, statistics)) = survey.first_response("haproxy", [response].into_iter()) {
@@ -202,8 +205,8 @@ impl Survey<'_> {
         rules: &[RateRule],
     ) {
         // Without earlier readings the metrics, which are megabytes, say nothing.
-        let (path, deadline) =
-            (if self.args.state.path().is_some() { "/metrics" } else { "/healthz" }, self.deadline());
+        let path = if self.args.state.path().is_some() { "/metrics" } else { "/healthz" };
+        let deadline = self.deadline();
         let fetch = |address| {
             Client::new(&config.with_server(&format!("https://{}", SocketAddr::new(address, port))))?
                 .metrics(path, deadline)
@@ -214,10 +217,8 @@ impl Survey<'_> {
     }
 
     fn check_etcd(&mut self, flags: &Flags) -> cli::Result<()> {
-        let (client, deadline) = (
-            http_client::Client::new(&http_client::Options::default()).context("asking etcd")?,
-            self.deadline(),
-        );
+        let client = http_client::Client::new(&http_client::Options::default()).context("asking etcd")?;
+        let deadline = self.deadline();
         let port = flags
             .get("listen-metrics-urls")
             .and_then(|urls| urls.rsplit(':').next()?.parse().ok())
@@ -237,13 +238,16 @@ impl Survey<'_> {
 
 fn check_growth(target: &str, page: &str, rates: &mut Rates) -> Option<Finding> {
     let gauge = |metric| samples(page, metric).next().map(|sample| sample.value);
-    let (size, quota) =
-        (gauge("etcd_mvcc_db_total_size_in_bytes")?, gauge("etcd_server_quota_backend_bytes")?);
+    let size = gauge("etcd_mvcc_db_total_size_in_bytes")?;
+    let quota = gauge("etcd_server_quota_backend_bytes")?;
     let (growth, minutes) =
         rates.increase(format!("{target} size"), size).filter(|(growth, _)| *growth > 0.0)?;
     let minutes_left = (quota - size).max(0.0) * minutes / growth;
-    (minutes_left < GROWTH_HORIZON_MINUTES)
-        .then(|| warning("etcd-growth", target, format!("it will reach its quota in {minutes_left:.0} min")))
+    if minutes_left < GROWTH_HORIZON_MINUTES {
+        Some(warning("etcd-growth", target, format!("it will reach its quota in {minutes_left:.0} min")))
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]

@@ -48,7 +48,8 @@ fn extract_vip_records(line: &Value) -> Vec<(Option<String>, Vip)> {
 }
 
 fn read_etcd_records(input: &Input) -> cli::Result<(Vec<EtcdMember>, Vec<Finding>)> {
-    let (mut members, mut findings) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut findings = Vec::new();
     for line in input.records::<Value>()? {
         let line = line?;
         members.extend(parse_record::<EtcdMember>(&line, "etcd-member"));
@@ -59,7 +60,7 @@ fn read_etcd_records(input: &Input) -> cli::Result<(Vec<EtcdMember>, Vec<Finding
 }
 
 fn parse_record<T: for<'de> Deserialize<'de>>(value: &Value, name: &str) -> Option<T> {
-    (value["record"] == name).then(|| T::deserialize(value).ok()).flatten()
+    if value["record"] == name { T::deserialize(value).ok() } else { None }
 }
 
 #[cfg(test)]

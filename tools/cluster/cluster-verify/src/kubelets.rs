@@ -98,7 +98,8 @@ fn check_volumes(page: &str) -> Vec<Finding> {
         ("space", ["available_bytes", "used_bytes", "capacity_bytes"]),
         ("inodes", ["inodes_free", "inodes_used", "inodes"]),
     ] {
-        let (free, used) = (by_claim(free), by_claim(used));
+        let free = by_claim(free);
+        let used = by_claim(used);
         // The kubelet reports zero for what a driver leaves out, as for a block device.
         let has_figures =
             |claim: &String, total: f64| total > 0.0 && used.get(claim).is_none_or(|used| *used > 0.0);
@@ -106,10 +107,9 @@ fn check_volumes(page: &str) -> Vec<Finding> {
         {
             let percent = free.get(&claim).map_or(0.0, |free| 100.0 * (1.0 - free / total));
             let report = if percent >= FULL_PERCENT { failure } else { warning };
-            findings.extend(
-                (percent >= WARNING_PERCENT)
-                    .then(|| report("volume-full", &claim, format!("it uses {percent:.0} % of its {kind}"))),
-            );
+            if percent >= WARNING_PERCENT {
+                findings.push(report("volume-full", &claim, format!("it uses {percent:.0} % of its {kind}")));
+            }
         }
     }
     findings

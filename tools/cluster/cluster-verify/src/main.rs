@@ -270,7 +270,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 // The check has waited for its pods, and no image appears by waiting longer.
                 .find(|finding| finding.is_failing() && finding.check != traffic::NOT_CHECKED)
                 .map(|finding| format!("{}: {}", finding.target, finding.check)),
-            Err(error) => (error.kind() == FaultKind::Unavailable).then(|| error.to_string()),
+            Err(error) => {
+                if error.kind() == FaultKind::Unavailable {
+                    Some(error.to_string())
+                } else {
+                    None
+                }
+            }
         };
         match retry_reason {
             Some(reason) if Instant::now() + POLL_INTERVAL < wait_deadline => {

@@ -100,7 +100,11 @@ impl Rates {
             readings.push((self.now, value));
         }
         let (time, first) = readings[0];
-        (self.now - time >= MIN_INTERVAL_SECONDS).then(|| (value - first, (self.now - time) / 60.0))
+        if self.now - time >= MIN_INTERVAL_SECONDS {
+            Some((value - first, (self.now - time) / 60.0))
+        } else {
+            None
+        }
     }
 
     pub(crate) fn judge(&mut self, target: &str, page: &str, rules: &[RateRule]) -> Vec<Finding> {
@@ -121,8 +125,11 @@ impl Rates {
         let (bad, total, verb) = match rule.limit {
             Limit::PerMinute(max) => {
                 let (count, minutes) = increase("total", sum(&|_| true))?;
-                return (count / minutes > max)
-                    .then(|| format!("it had {count:.0} {} in {minutes:.0} min", rule.events));
+                return if count / minutes > max {
+                    Some(format!("it had {count:.0} {} in {minutes:.0} min", rule.events))
+                } else {
+                    None
+                };
             }
             Limit::Failures(is_bad) => (sum(&is_bad), sum(&|_| true), "fail".to_owned()),
             Limit::Slower(seconds) => {
@@ -135,8 +142,11 @@ impl Rates {
         };
         let ((bad, _), (total, _)) = increase("bad", bad).zip(increase("total", total))?;
         let percent = 100.0 * bad / total;
-        (bad >= MIN_EVENTS && percent > MAX_PERCENT)
-            .then(|| format!("{percent:.0} % of its {} {verb}", rule.events))
+        if bad >= MIN_EVENTS && percent > MAX_PERCENT {
+            Some(format!("{percent:.0} % of its {} {verb}", rule.events))
+        } else {
+            None
+        }
     }
 }
 
@@ -146,7 +156,8 @@ mod tests {
 
     /// Judges a page for each minute, and returns the minutes with a warning.
     fn warnings(rule: RateRule, pages: impl Iterator<Item = String>) -> Vec<(u8, String)> {
-        let (mut rates, rules) = (Rates::default(), [rule]);
+        let mut rates = Rates::default();
+        let rules = [rule];
         let judge = |(minute, page): (u8, String)| {
             rates.advance(f64::from(minute) * 60.0);
             Some((minute, rates.judge("a", &page, &rules).pop()?.why))

@@ -241,7 +241,8 @@ impl Probe {
             Err(error) => (Err(FetchError::from_api_error(&error)), Some(error)),
         };
         let health = Err(version.as_ref().err().cloned().unwrap_or_default());
-        let (name, url) = (name.to_owned(), url.to_owned());
+        let name = name.to_owned();
+        let url = url.to_owned();
         Self { client, server: ApiServer { name, url, health, version, date: None }, failure }
     }
 
@@ -249,7 +250,8 @@ impl Probe {
     fn fetch_details(&mut self, deadline: Instant) {
         if self.failure.is_none() {
             // The connection is already open, so this request takes one round trip.
-            let (start, sent_at) = (Instant::now(), SystemTime::now());
+            let start = Instant::now();
+            let sent_at = SystemTime::now();
             let date = self.client.server_time(deadline).ok().flatten();
             self.server.date = date.map(|date| (date, sent_at + start.elapsed() / 2));
             self.server.health =

@@ -107,7 +107,9 @@ impl Check<'_> {
                 self.retry().run(|| workload.pods()).context("listing the pods that send traffic")?;
             let mut by_node: std::collections::BTreeMap<_, _> =
                 listed.into_iter().map(|pod| (pod.spec.node_name.clone(), pod)).collect();
-            let (mut running, mut findings, mut timeout) = (Vec::new(), Vec::new(), Duration::ZERO);
+            let mut running = Vec::new();
+            let mut findings = Vec::new();
+            let mut timeout = Duration::ZERO;
             for node in self.nodes()? {
                 let name = &node.metadata.name;
                 match by_node.remove(name) {
@@ -165,7 +167,13 @@ impl Check<'_> {
         for kind in &KINDS {
             findings.extend(senders.iter().filter_map(|(pod, targets, result)| match result {
                 Ok(round) => round.finding(&pod.spec.node_name, targets, kind),
-                Err(reason) => (kind.0 == "pod").then(|| POD_RULE.unknown(&pod.spec.node_name, reason)),
+                Err(reason) => {
+                    if kind.0 == "pod" {
+                        Some(POD_RULE.unknown(&pod.spec.node_name, reason))
+                    } else {
+                        None
+                    }
+                }
             }));
         }
         Ok(findings)

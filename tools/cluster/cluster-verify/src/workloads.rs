@@ -169,7 +169,8 @@ fn judge_workloads(
 ) -> Option<ClaimUse> {
     let mut index = PodIndex::new(clock, nodes);
     api.for_each("/api/v1/pods", |pod| index.add(&pod))?;
-    let (dead_nodes, mut owners) = (index.dead_node_count(), index.owners);
+    let dead_nodes = index.dead_node_count();
+    let mut owners = index.owners;
     for alarm in [DEPLOYMENT, STATEFUL_SET, DAEMON_SET] {
         api.for_each(&format!("/apis/apps/v1/{}s", alarm.check), |object: serving::Controller| {
             let pods = owners.remove(&object.metadata.target(alarm.check)).unwrap_or_default();
@@ -182,7 +183,8 @@ fn judge_workloads(
             }
         })?;
     }
-    let (jobs, cron_jobs) = (api.list("/apis/batch/v1/jobs")?, api.list("/apis/batch/v1/cronjobs")?);
+    let jobs = api.list("/apis/batch/v1/jobs")?;
+    let cron_jobs = api.list("/apis/batch/v1/cronjobs")?;
     let of_jobs = jobs::check(&jobs, &cron_jobs, &mut owners, clock);
     counts.total += cron_jobs.len();
     counts.unready += of_jobs.iter().filter(|finding| finding.check == "cronjob").count();
@@ -202,5 +204,8 @@ fn check_leader(lease: &Lease, now: SystemTime) -> Option<Finding> {
         &lease.metadata.name,
         format!("it is active on no control plane, so {effect}"),
     );
-    lease.is_expired(now).then_some(Finding { severity: Severity::Critical, ..finding })
+    if !lease.is_expired(now) {
+        return None;
+    }
+    Some(Finding { severity: Severity::Critical, ..finding })
 }

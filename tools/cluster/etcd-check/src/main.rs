@@ -253,7 +253,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         Command::Check { options, timeout } => {
             let connector = options.connector()?;
             let survey = Survey::collect(&connector, **timeout)?;
-            survey.nodes.iter().try_for_each(|node| out.emit(&record::member_record(node)))?;
+            for node in &survey.nodes {
+                out.emit(&record::member_record(node))?;
+            }
             ensure_any_response(&survey)?;
             out.emit_findings(checks::findings(&survey, connector.hosts.as_deref()))
         }

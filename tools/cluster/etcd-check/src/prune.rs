@@ -75,8 +75,12 @@ fn report_outcome(plan: &PrunePlan, nothing_to_do: bool, out: &mut cli::Out) -> 
 
 fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::Result<PrunePlan> {
     let candidates = list_backups(directory)?;
-    let (mut cluster, mut has_archive, mut has_way_back) = (BackupOrigin::default(), false, false);
-    let (mut valid_count, mut kept_revision, mut foreign_count) = (0, None, 0);
+    let mut cluster = BackupOrigin::default();
+    let mut has_archive = false;
+    let mut has_way_back = false;
+    let mut valid_count = 0;
+    let mut kept_revision = None;
+    let mut foreign_count = 0;
     let mut expired_backups = Vec::new();
     for file in candidates {
         if cluster.is_same_cluster(&file.origin) == Some(false) {
@@ -84,7 +88,7 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
             continue;
         }
         let backup = verify::verify_file(&file.path)?;
-        let revision = backup.revision.filter(|_| backup.ok);
+        let revision = if backup.ok { backup.revision } else { None };
         let age = now.duration_since(file.modified_at).unwrap_or_default();
         let is_newest_archive = backup.ok && backup.files.is_some() && !has_archive;
         has_archive |= is_newest_archive;
@@ -208,7 +212,8 @@ mod tests {
 
     #[test]
     fn archives_of_a_rebuilt_cluster_with_the_same_member_ids_are_left_alone() {
-        let (own, other) = (archive("a"), archive("b"));
+        let own = archive("a");
+        let other = archive("b");
         let dir = directory(&[
             ("a", &own),
             ("b", &other),

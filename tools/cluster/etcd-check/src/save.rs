@@ -26,7 +26,9 @@ const MAX_LAG_ENTRIES: u64 = 1_000;
 /// `force`.
 pub(crate) fn check_backup_allowed(survey: &Survey, force: bool, out: &mut cli::Out) -> cli::Result<bool> {
     let blockers: Vec<_> = checks::findings(survey, None).into_iter().filter(checks::blocks_backup).collect();
-    blockers.iter().try_for_each(|finding| out.emit(finding))?;
+    for finding in &blockers {
+        out.emit(finding)?;
+    }
     if blockers.is_empty() {
         return Ok(true);
     }
@@ -109,7 +111,7 @@ pub(crate) fn save(
 }
 
 fn is_of_another_cluster(target: &Path, new_backup: &File) -> bool {
-    let existing_backup = target.is_file().then(|| File::open(target).ok()).flatten();
+    let existing_backup = if target.is_file() { File::open(target).ok() } else { None };
     let origins = existing_backup.as_ref().and_then(BackupOrigin::read).zip(BackupOrigin::read(new_backup));
     origins.is_some_and(|(existing, new)| existing.is_same_cluster(&new) == Some(false))
 }

@@ -106,7 +106,7 @@ fn probe_endpoints(clients: Vec<Client>, deadline: Instant) -> Vec<Probe> {
     // A learner rejects the member-list request.
     let query = |client: &Client| {
         let status = client.status(deadline)?;
-        let members = (!status.is_learner).then(|| client.members(deadline)).transpose()?;
+        let members = if status.is_learner { None } else { Some(client.members(deadline)?) };
         Ok((status, members))
     };
     thread::scope(|scope| {

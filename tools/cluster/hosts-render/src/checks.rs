@@ -119,7 +119,7 @@ fn check_hosts(
     }
     check_unmanaged_lines(unmanaged_entries.into_iter(), platform, host, is_local, report);
     check_localhost(&desired_hosts, report);
-    (desired_hosts != *current_hosts).then_some(desired_hosts)
+    if desired_hosts == *current_hosts { None } else { Some(desired_hosts) }
 }
 
 /// Reports another block that has a control plane node of this cluster: the cluster was renamed.

@@ -41,8 +41,10 @@ pub(crate) fn check(
     }
     let instance_data = INSTANCE_DATA.map(|name| format!("/var/lib/cloud/instance/{name}"));
     let overrides = later.into_iter().chain(["/run/cloud-init/cloud.cfg".to_owned()]).chain(instance_data);
-    rewriting_setting(machine, overrides)?
-        .map_or(Ok(()), |setting| check_template(machine, platform, setting, report))
+    if let Some(setting) = rewriting_setting(machine, overrides)? {
+        check_template(machine, platform, setting, report)?;
+    }
+    Ok(())
 }
 
 fn check_template(

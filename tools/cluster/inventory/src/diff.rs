@@ -10,15 +10,17 @@ use crate::value::to_normalised_json;
 
 /// Returns the fields that differ, sorted by path.
 pub(crate) fn differences(before: &Platform, after: &Platform) -> cli::Result<Vec<Difference>> {
-    let (mut old_fields, mut new_fields) = (BTreeMap::new(), BTreeMap::new());
+    let mut old_fields = BTreeMap::new();
+    let mut new_fields = BTreeMap::new();
     flatten(&to_normalised_json(before)?, String::new(), &mut old_fields);
     flatten(&to_normalised_json(after)?, String::new(), &mut new_fields);
     let mut paths: Vec<_> = old_fields.keys().chain(new_fields.keys()).cloned().collect();
     paths.sort();
     paths.dedup();
     let differences = paths.into_iter().filter_map(|path| {
-        let (before, after) = (old_fields.remove(&path), new_fields.remove(&path));
-        (before != after).then_some(Difference { path, before, after })
+        let before = old_fields.remove(&path);
+        let after = new_fields.remove(&path);
+        if before == after { None } else { Some(Difference { path, before, after }) }
     });
     Ok(differences.collect())
 }

@@ -173,7 +173,9 @@ impl SelectionArgs {
     fn hosts(&self) -> cli::Result<Vec<HostEntry>> {
         let platform = read_with_paths(&self.file)?;
         warn_implicit_etcd_members(&platform);
-        self.select.iter().for_each(|select| warn_unmatched_terms(select, &platform));
+        if let Some(select) = &self.select {
+            warn_unmatched_terms(select, &platform);
+        }
         let is_selected = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
         Ok(platform.host_entries().filter(is_selected).collect())
     }
@@ -246,7 +248,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         Command::Nodes(view) => emit_hosts(view.hosts()?, out),
         Command::Hosts(view) => {
             let platform = view.file.parse_document(platform::parse)?;
-            view.select.iter().for_each(|select| warn_unmatched_terms(select, &platform));
+            if let Some(select) = &view.select {
+                warn_unmatched_terms(select, &platform);
+            }
             let hosts_text = text::render_hosts_file(&platform, view.select.as_ref());
             out.write(hosts_text.as_bytes())?;
             Ok(Answer::from(!hosts_text.is_empty()))
@@ -265,7 +269,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
                 &before.parse_document(platform::parse)?,
                 &after.parse_document(platform::parse)?,
             )?;
-            differences.iter().try_for_each(|difference| out.emit(difference))?;
+            for difference in &differences {
+                out.emit(difference)?;
+            }
             Ok(Answer::from(differences.is_empty()))
         }
     }

@@ -16,9 +16,11 @@ pub(crate) fn render_hosts_file(platform: &Platform, select: Option<&Selector>) 
     let selection_flags =
         platform.host_entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
     let hosts = platform.hosts.iter().zip(selection_flags).filter(|(_, is_selected)| *is_selected);
-    let lines = hosts.flat_map(|(host, _)| platform.hosts_lines(host));
-    let api_lines = platform.api_hosts_lines().filter(|_| select.is_none());
-    lines.chain(api_lines).map(|line| format!("{line}\n")).collect()
+    let mut lines: Vec<_> = hosts.flat_map(|(host, _)| platform.hosts_lines(host)).collect();
+    if select.is_none() {
+        lines.extend(platform.api_hosts_lines());
+    }
+    lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
 pub(crate) fn render_ssh_config(hosts: &[HostEntry]) -> String {

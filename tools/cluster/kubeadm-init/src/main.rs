@@ -219,7 +219,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
             let checker = preflight(&ctx, stage)?;
             if checker.has_failures() && !force {
-                checker.failures().try_for_each(|finding| out.emit(finding))?;
+                for finding in checker.failures() {
+                    out.emit(finding)?;
+                }
                 StepReporter::new(out).failed("check", "guard")?;
                 return Ok(Answer::No);
             }
@@ -366,7 +368,9 @@ fn new_keyring(ctx: &InitContext) -> cli::Result<Option<Keyring>> {
 fn handle_failure(failure: kubeadm::RunError, call: &Invocation) -> cli::Result {
     match failure {
         kubeadm::RunError::Preflight(reasons) => {
-            reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
+            for reason in &reasons {
+                cli::warn(format!("kubeadm's checks: {reason}"));
+            }
             Ok(Answer::No)
         }
         failure => Err(failure).context(format!("running {}", call.command_line())),

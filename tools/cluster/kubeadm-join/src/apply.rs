@@ -24,7 +24,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// Runs the checks that precede any change to the machine.
 pub(crate) fn preflight(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     let mut checker = check_machine(ctx, stage)?;
-    if let Some(credentials) = ctx.credentials().filter(|_| ctx.is_live && !ctx.has_joined(stage)) {
+    if let Some(credentials) = ctx.credentials()
+        && ctx.is_live
+        && !ctx.has_joined(stage)
+    {
         check_cluster(credentials, &mut checker);
     }
     Ok(checker)
@@ -39,7 +42,9 @@ pub(crate) fn report_findings(checker: &NodeChecker, out: &mut Out) -> cli::Resu
 /// Like [`preflight`], but first waits for the cluster's endpoint to accept connections.
 fn preflight_with_wait(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     let mut checker = check_machine(ctx, stage)?;
-    if let Some(credentials) = ctx.credentials().filter(|_| ctx.is_live) {
+    if let Some(credentials) = ctx.credentials()
+        && ctx.is_live
+    {
         let endpoint = &credentials.endpoint;
         if !checker.has_failures() && kubeadm::wait_for_endpoint(endpoint, REQUEST_TIMEOUT).is_err() {
             cli::verbose(format!(
@@ -84,7 +89,9 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         checker.findings.extend(ctx.check_drift()?.critical_failures().cloned());
     }
     let needs_credentials = !ctx.has_joined(stage);
-    if let Some(credentials) = ctx.credentials().filter(|_| needs_credentials) {
+    if let Some(credentials) = ctx.credentials()
+        && needs_credentials
+    {
         check_credential_expiry(credentials, ctx.is_control_plane, &mut checker);
     } else if needs_credentials {
         let reason = "no credentials given, so they cannot be checked";
@@ -114,7 +121,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
 
 /// Checks that the token and the certificate key have not expired, if their expiry times are known.
 fn check_credential_expiry(credentials: &Credentials, is_control_plane: bool, checker: &mut NodeChecker) {
-    let key_expires = credentials.certificate_key_expires.filter(|_| is_control_plane);
+    let key_expires = if is_control_plane { credentials.certificate_key_expires } else { None };
     for (check, label, expires) in [
         ("token", "the token", credentials.token_expires),
         ("certificate-key", "the certificate key", key_expires),
@@ -199,7 +206,9 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
     if !is_done || ctx.check_drift()?.critical_failures().next().is_some() {
         let checker = if force { preflight(ctx, stage)? } else { preflight_with_wait(ctx, stage)? };
         if checker.has_failures() && !force {
-            checker.failures().try_for_each(|finding| out.emit(finding))?;
+            for finding in checker.failures() {
+                out.emit(finding)?;
+            }
             StepReporter::new(out).failed("check", "guard")?;
             return Ok(Answer::No);
         }
@@ -219,7 +228,9 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
         return match failure {
             // A failure of kubeadm's preflight checks gives status 1; any other failure is an error.
             RunError::Preflight(reasons) => {
-                reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
+                for reason in &reasons {
+                    cli::warn(format!("kubeadm's checks: {reason}"));
+                }
                 Ok(Answer::No)
             }
             failure => Err(failure).context(format!("running {}", invocation.command_line())),

@@ -254,7 +254,9 @@ impl JoinContext {
             }
         } else if !self.is_control_plane && self.has_balancer_ca() {
             args.extend(Invocation::ignore_ca_file_flag(&self.extra_args));
-        } else if let Some(desired) = self.desired_settings().ok().filter(|_| self.is_control_plane) {
+        } else if let Some(desired) = self.desired_settings().ok()
+            && self.is_control_plane
+        {
             args.extend(Invocation::ignore_lost_and_found_flag(
                 &self.node_root,
                 desired.documents(),

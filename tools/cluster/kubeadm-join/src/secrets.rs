@@ -37,7 +37,7 @@ impl MintTokenArgs {
         let now = SystemTime::now();
         let ca_bytes = files::read(&self.ca, MAX_INPUT_BYTES).context("reading the cluster's CA")?;
         let token = Token::generate().context("creating a token")?;
-        let expires_at = (!self.ttl.is_zero()).then(|| now + *self.ttl);
+        let expires_at = if self.ttl.is_zero() { None } else { Some(now + *self.ttl) };
         let credentials = Credentials {
             endpoint: self.endpoint.to_string(),
             ca_cert_hash: kubeadm::ca_pin(&ca_bytes).context(format!("reading {}", self.ca.display()))?,
@@ -155,9 +155,11 @@ impl VerifyArgs {
             current: verified_server,
             want: Some(credentials.ca_cert_hash.clone()),
             why: reason,
-            fix: verdict
-                .is_err()
-                .then(|| "run `kubeadm-join renew` on a control plane, and check the address".into()),
+            fix: if verdict.is_err() {
+                Some("run `kubeadm-join renew` on a control plane, and check the address".into())
+            } else {
+                None
+            },
             reference: Some("RFC 7515, appendix F".into()),
             ..Finding::default()
         })?;
@@ -184,7 +186,7 @@ impl StatusArgs {
         let now = SystemTime::now();
         let credentials = Credentials::load(&self.credentials).context("reading the credentials")?;
         out.emit(&credentials.to_record(Some(&self.credentials), now))?;
-        let key_expires = credentials.certificate_key_expires.filter(|_| !self.worker);
+        let key_expires = if self.worker { None } else { credentials.certificate_key_expires };
         let mut is_valid = true;
         for (label, expires) in
             [("the token", credentials.token_expires), ("the certificate key", key_expires)]

@@ -129,11 +129,13 @@ impl AddonChange {
     ) -> cli::Result<Option<Self>> {
         let Some(workload) = get::<Workload>(client, &addon.path())? else { return Ok(None) };
         let template = &workload.spec.template;
-        let (mut patches, mut undo) = (Vec::new(), Vec::new());
-        let config = rendered
-            .iter()
-            .find_map(|object| object["data"]["config.conf"].as_str())
-            .filter(|_| is_config_due);
+        let mut patches = Vec::new();
+        let mut undo = Vec::new();
+        let config = if is_config_due {
+            rendered.iter().find_map(|object| object["data"]["config.conf"].as_str())
+        } else {
+            None
+        };
         if let Some(config) = config
             && let Some(config_map) = get::<ConfigMap>(client, PROXY_CONFIG_MAP)?
             && let current = config_map.data.get("config.conf").map(String::as_str)
@@ -156,7 +158,8 @@ impl AddonChange {
         let rendered_image = rendered
             .iter()
             .find_map(|object| object["spec"]["template"]["spec"]["containers"][0]["image"].as_str());
-        if let Some(rendered_image) = rendered_image.filter(|_| !image_differences.is_empty())
+        if !image_differences.is_empty()
+            && let Some(rendered_image) = rendered_image
             && let Some(container) = containers.iter_mut().find(|container| container["name"] == addon.name())
         {
             let takes_tag = image_differences.iter().any(|difference| difference.name.ends_with(" tag"));
@@ -192,7 +195,9 @@ impl AddonChange {
         let stop = StopSignal::on_signals().context(&context)?;
         let label = if self.addon == Addon::KubeProxy { "kube-proxy" } else { "kube-dns" };
         let selector = format!("labelSelector=k8s-app%3D{label}");
-        let (mut progress_at, mut most_ready, mut complete_at) = (Instant::now(), 0, None);
+        let mut progress_at = Instant::now();
+        let mut most_ready = 0;
+        let mut complete_at = None;
         loop {
             stop.sleep(POLL_INTERVAL);
             if stop.is_requested() {
@@ -215,7 +220,8 @@ impl AddonChange {
             }
             complete_at = None;
             if ready_count > most_ready {
-                (progress_at, most_ready) = (Instant::now(), ready_count);
+                progress_at = Instant::now();
+                most_ready = ready_count;
             } else if progress_at.elapsed() > timeout {
                 return Ok(Rollout::Stalled(format!(
                     "{ready_count} of {wanted_count} pods have the new settings"
@@ -242,7 +248,8 @@ fn count_ready(pods: &[Pod], revision: &str) -> Result<u64, String> {
     let is_new =
         |pod: &&Pod| pod.metadata.annotations.get(REVISION_ANNOTATION).is_some_and(|own| own == revision);
     for pod in pods.iter().filter(is_new) {
-        let (name, statuses) = (&pod.metadata.name, &pod.status.container_statuses);
+        let name = &pod.metadata.name;
+        let statuses = &pod.status.container_statuses;
         for status in statuses.iter().filter(|status| !status.ready) {
             if let Some(waiting) = &status.state.waiting
                 && matches!(
@@ -300,7 +307,8 @@ mod tests {
 
     #[test]
     fn another_repository_keeps_the_running_version() {
-        let (current, rendered) = ("a.lan/coredns/coredns:v1.11.3", "b.lan:5000/coredns:v1.12.1");
+        let current = "a.lan/coredns/coredns:v1.11.3";
+        let rendered = "b.lan:5000/coredns:v1.12.1";
         assert_eq!(new_image(current, rendered, false), "b.lan:5000/coredns:v1.11.3");
         assert_eq!(new_image(current, rendered, true), rendered);
     }

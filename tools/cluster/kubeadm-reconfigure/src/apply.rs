@@ -56,7 +56,7 @@ pub(crate) fn apply_plan(
     if plan.has_new_endpoint {
         node.restart_agents();
     }
-    let options = plan.has_new_patches.then_some(Source::Options);
+    let options = if plan.has_new_patches { Some(Source::Options) } else { None };
     let (path, baseline) = plan::updated_baseline(node, &node.root, &plan.desired, options.as_slice())?;
     if node.root.read_text(&path).context("reading the recorded settings")?.as_ref() != Some(&baseline) {
         node.root.write_text(&path, &baseline).context("recording the settings")?;
@@ -110,7 +110,9 @@ fn apply_component(
             update_labels(node, &journal.files, &change.files)?;
             node.root.write_text(&baseline_path, &baseline).context("recording the settings")?;
             Journal::remove(&node.root, Scope::Node)?;
-            change.records.iter().try_for_each(|record| steps.out.emit(record))?;
+            for record in change.records.iter() {
+                steps.out.emit(record)?;
+            }
             // The new settings stay, since they may be a part of the cure.
             if carries_writes
                 && !has_written
@@ -173,7 +175,8 @@ fn update_labels(node: &Request, before: &Files, after: &Files) -> cli::Result<(
     if labels.is_empty() || !node.is_live {
         return Ok(());
     }
-    let (node_path, patch) = (kubernetes::Node::path(&node.name()?), json!({"metadata": {"labels": labels}}));
+    let node_path = kubernetes::Node::path(&node.name()?);
+    let patch = json!({"metadata": {"labels": labels}});
     kubernetes::Config::load(&node.root.path(kubeadm::KUBELET_CONF))
         .and_then(|config| kubernetes::Client::new(&config))
         .and_then(|client| client.patch::<Value>(&node_path, &patch, Instant::now() + REQUEST_TIMEOUT))
@@ -192,7 +195,8 @@ fn label_patch(before: &str, after: &str) -> Map<String, Value> {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect()
     };
-    let (before, after) = (labels(before), labels(after));
+    let before = labels(before);
+    let after = labels(after);
     plan::changed_settings(&before, &after)
         .into_iter()
         .map(|(key, _, value)| (key.to_owned(), json!(value)))

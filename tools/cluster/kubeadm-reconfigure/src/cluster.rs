@@ -73,7 +73,7 @@ impl ClusterPlan {
             let image: Vec<_> =
                 due(Source::UploadedConfig).filter(|difference| addon.owns(&difference.name)).collect();
             let config: Vec<_> = due(Source::KubeProxy).filter(|_| addon == Addon::KubeProxy).collect();
-            let moved = proxy_kubeconfig.as_ref().filter(|_| addon == Addon::KubeProxy);
+            let moved = if addon == Addon::KubeProxy { proxy_kubeconfig.as_ref() } else { None };
             if image.is_empty() && config.is_empty() && moved.is_none() {
                 addons::check_rollout(&client, addon, &mut checker)?;
                 continue;
@@ -127,9 +127,13 @@ impl ClusterPlan {
                 source.check_name() == finding.check && is_about(&difference.name)
             })
         });
-        for source in replaced.into_iter().filter(|_| !node.is_forced) {
-            let manual = differences[&source].iter().filter(|difference| plan::is_manual(difference));
-            manual.for_each(|difference| plan::refuse_loss(&mut checker, source, difference));
+        if !node.is_forced {
+            for source in replaced.into_iter() {
+                let manual = differences[&source].iter().filter(|difference| plan::is_manual(difference));
+                for difference in manual {
+                    plan::refuse_loss(&mut checker, source, difference);
+                }
+            }
         }
         if !node.is_forced {
             for difference in &lost {
@@ -223,7 +227,9 @@ impl ClusterPlan {
             node.root.write_text(&path, &baseline).context("recording the settings")?;
         }
         Journal::remove(&node.root, Scope::Cluster)?;
-        self.changes.iter().try_for_each(|change| steps.out.emit(change))?;
+        for change in self.changes.iter() {
+            steps.out.emit(change)?;
+        }
         if self.needs_upload {
             steps.done("upload-config")?;
         }

@@ -25,9 +25,11 @@ impl ManagedKeys {
             return Ok(None);
         };
         let desired = node.desired(view, node.platform.cluster.encryption)?;
-        let user_path = desired
-            .explicit(Source::ApiServer, ENCRYPTION_FLAG)
-            .filter(|_| node.platform.cluster.encryption.is_none());
+        let user_path = if node.platform.cluster.encryption.is_none() {
+            desired.explicit(Source::ApiServer, ENCRYPTION_FLAG)
+        } else {
+            None
+        };
         let is_wanted =
             active.is_managed || node.platform.cluster.encryption.is_some() || node.new_keys.is_some();
         let has_unused_file = active.path.as_deref() != Some(ENCRYPTION_CONFIG)
@@ -63,16 +65,17 @@ impl ManagedKeys {
 
     /// Returns settings with which kubeadm's configuration has the API server's flag if there are keys.
     pub(crate) fn settings(&self) -> Option<Encryption> {
-        self.after
-            .has_keys()
-            .then_some(Encryption { provider: EncryptionProvider::Secretbox, key_generation: 1 })
+        if !self.after.has_keys() {
+            return None;
+        }
+        Some(Encryption { provider: EncryptionProvider::Secretbox, key_generation: 1 })
     }
 
     /// Returns the path and the new content of the file with the keys, if it changes.
     pub(crate) fn changed_file(&self) -> Option<(String, Option<String>)> {
-        let content = self.after.has_keys().then(|| self.after.to_yaml());
+        let content = if self.after.has_keys() { Some(self.after.to_yaml()) } else { None };
         let is_changed = if self.is_in_own_file { self.before != self.after } else { content.is_some() };
-        is_changed.then(|| (ENCRYPTION_CONFIG.to_owned(), content))
+        if is_changed { Some((ENCRYPTION_CONFIG.to_owned(), content)) } else { None }
     }
 }
 
@@ -124,7 +127,8 @@ pub(crate) fn check_user_file(
     } else {
         return Ok(());
     };
-    (finding.current, finding.want) = (before.path, after.path);
+    finding.current = before.path;
+    finding.want = after.path;
     Ok(())
 }
 

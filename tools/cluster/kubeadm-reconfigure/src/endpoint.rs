@@ -28,14 +28,16 @@ fn moved(platform: &Platform, kubeconfig: &str) -> Option<String> {
 /// Returns the path and the new content of each kubeconfig that moves, with the component that is then restarted.
 pub(crate) fn moved_files(node: &Request, view: &NodeRoot) -> cli::Result<Vec<(Component, String, String)>> {
     let mut files = Vec::new();
-    for path in KUBECONFIGS.into_iter().filter(|_| !node.platform.network.extra_vips.is_empty()) {
-        let text = view.read_text(path).context("reading the kubeconfigs")?.unwrap_or_default();
-        let component = match path.rsplit('/').next() {
-            Some("controller-manager.conf") => Component::ControllerManager,
-            Some("scheduler.conf") => Component::Scheduler,
-            _ => Component::Kubelet,
-        };
-        files.extend(moved(&node.platform, &text).map(|text| (component, path.to_owned(), text)));
+    if !node.platform.network.extra_vips.is_empty() {
+        for path in KUBECONFIGS.into_iter() {
+            let text = view.read_text(path).context("reading the kubeconfigs")?.unwrap_or_default();
+            let component = match path.rsplit('/').next() {
+                Some("controller-manager.conf") => Component::ControllerManager,
+                Some("scheduler.conf") => Component::Scheduler,
+                _ => Component::Kubelet,
+            };
+            files.extend(moved(&node.platform, &text).map(|text| (component, path.to_owned(), text)));
+        }
     }
     Ok(files)
 }

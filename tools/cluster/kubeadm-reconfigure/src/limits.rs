@@ -29,7 +29,7 @@ pub(crate) fn obstacle(
             let is_default = |mask: Option<&str>| matches!(mask, None | Some("24" | "64"));
             let keeps_default =
                 (before.is_none() || after.is_none()) && is_default(before) && is_default(after);
-            (!keeps_default).then_some("nodes keep the pod networks that they were given")
+            if keeps_default { None } else { Some("nodes keep the pod networks that they were given") }
         }
         (Source::Etcd, "--data-dir" | "--wal-dir" | "volume etcd-data") => {
             Some("the member's data is in the present directory")
@@ -49,7 +49,7 @@ pub(crate) fn obstacle(
             let is_default =
                 |value: Option<&str>| matches!(value, None | Some("/var/lib/kubelet" | "systemd"));
             let keeps_default = source == Source::KubeletFlags && is_default(before) && is_default(after);
-            (!keeps_default).then_some("the kubelet would lose track of the running pods")
+            if keeps_default { None } else { Some("the kubelet would lose track of the running pods") }
         }
         _ => None,
     }

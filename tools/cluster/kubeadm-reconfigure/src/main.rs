@@ -184,9 +184,14 @@ fn check(node: &Request, out: &mut Out) -> cli::Result {
 fn plan(node: &Request, out: &mut Out) -> cli::Result {
     let (node_plan, cluster_plan) = make_plans(node)?;
     let findings = remaining_findings(node, &node_plan, &cluster_plan);
-    let node_changes = node_plan.changes().filter(|_| node.has_scope(Scope::Node));
-    let changes: Vec<_> = node_changes.chain(&cluster_plan.changes).collect();
-    changes.iter().try_for_each(|change| out.emit(change))?;
+    let mut changes = Vec::new();
+    if node.has_scope(Scope::Node) {
+        changes.extend(node_plan.changes());
+    }
+    changes.extend(&cluster_plan.changes);
+    for change in &changes {
+        out.emit(change)?;
+    }
     out.emit_findings(&findings)?;
     Ok(Answer::from(changes.is_empty() && findings.is_empty()))
 }

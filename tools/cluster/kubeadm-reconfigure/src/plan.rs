@@ -100,7 +100,9 @@ impl NodePlan {
         }
         let mut rewritten: Vec<_> =
             self.components.values().flat_map(|change| change.rewritten.clone()).collect();
-        rewritten.extend(self.has_new_patches.then_some(Source::Options));
+        if self.has_new_patches {
+            rewritten.push(Source::Options);
+        }
         let staged = self.staged_view(view);
         let (path, baseline) = updated_baseline(node, &staged, &self.desired, &rewritten)?;
         self.findings = compare(node, &staged.with_files([(path, Some(baseline))]), &self.desired)?.0;
@@ -392,7 +394,7 @@ impl Planner<'_> {
             let Some(path) = source.file() else { continue };
             for edit in self.view.unreported_edits(source, staged).context("comparing the files")? {
                 if !self.current[&source].contains_key(&edit.name) {
-                    let restored = edit.value.is_none().then_some("kubeadm's default");
+                    let restored = if edit.value.is_none() { Some("kubeadm's default") } else { None };
                     diffs.entry(path.clone()).or_default().push_str(&diff_lines(
                         &edit.name,
                         edit.value.as_deref(),
@@ -429,9 +431,12 @@ impl Planner<'_> {
                 format!("{name} cannot change on a running cluster: {obstacle}"),
             )
             .fix("restore the value in the documents");
-            (finding.file, finding.current, finding.want) =
-                (source.file(), before.map(str::to_owned), after.map(str::to_owned));
-        } else if let Some(difference) = manual.filter(|_| !self.node.is_forced) {
+            finding.file = source.file();
+            finding.current = before.map(str::to_owned);
+            finding.want = after.map(str::to_owned);
+        } else if !self.node.is_forced
+            && let Some(difference) = manual
+        {
             refuse_loss(refusals, source, difference);
         }
     }
@@ -494,7 +499,7 @@ impl Planner<'_> {
         let is_generated =
             path == ENCRYPTION_CONFIG || matches!(path.rsplit('.').next(), Some("key" | "crt"));
         let digest = |content: Option<&str>| {
-            content.filter(|_| !is_generated).map(|content| files::sha256_hex(content.as_bytes()))
+            if is_generated { None } else { content.map(|content| files::sha256_hex(content.as_bytes())) }
         };
         Ok(Change {
             target: self.node.host.name.clone(),

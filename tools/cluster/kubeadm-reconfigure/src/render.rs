@@ -99,7 +99,9 @@ impl<'a> Renderer<'a> {
         let phase: &[&str] = match source {
             Source::Etcd => {
                 let etcd = &mut documents[1]["etcd"]["local"];
-                ETCD_MEMBERSHIP_FLAGS.iter().for_each(|flag| keep_flag(&mut etcd["extraArgs"], flag));
+                for flag in ETCD_MEMBERSHIP_FLAGS.iter() {
+                    keep_flag(&mut etcd["extraArgs"], flag);
+                }
                 if let Some(tag) = kept_value("image tag") {
                     etcd["imageTag"] = json!(tag);
                 }
@@ -143,7 +145,10 @@ impl<'a> Renderer<'a> {
                     variable["name"].as_str().filter(|name| name.to_lowercase().ends_with("_proxy"))?;
                 let is_changed =
                     differences.iter().any(|difference| difference.name == format!("env {name}"));
-                let value = variable["value"].as_str().filter(|_| !is_changed)?;
+                if is_changed {
+                    return None;
+                }
+                let value = variable["value"].as_str()?;
                 Some((name.to_owned(), value.to_owned()))
             });
         Ok(variables.collect())
@@ -160,7 +165,9 @@ impl<'a> Renderer<'a> {
         // kubeadm never replaces a certificate, so it gets a directory with nothing but the CA.
         documents[1]["certificatesDir"] = format!("{}/{}", self.dry_run.directory, certificate.phase).into();
         let names = certificate.names_field.iter().fold(&mut documents[1], |value, field| &mut value[field]);
-        kept_names.iter().for_each(|name| append(names, json!(name)));
+        for name in kept_names.iter() {
+            append(names, json!(name));
+        }
         let directory = self.node.root.path(&self.dry_run.directory).join(certificate.phase);
         fs::create_dir_all(directory.join("etcd")).context("creating a directory")?;
         for extension in ["crt", "key"] {

@@ -105,7 +105,7 @@ impl NodeArgs {
 /// Reads a file of `export-keys` or `next-keys`; `None` if it is empty.
 pub(crate) fn read_keyring(path: &Path) -> cli::Result<Option<Keyring>> {
     let text = files::read(path, MAX_KEYRING_BYTES).context("reading the encryption keys")?;
-    let keyring = (!text.is_empty()).then(|| Keyring::parse(&String::from_utf8_lossy(&text)));
+    let keyring = if text.is_empty() { None } else { Some(Keyring::parse(&String::from_utf8_lossy(&text))) };
     keyring.transpose().context(format!("reading {}", path.display()))
 }
 

@@ -301,7 +301,10 @@ fn kubelet_probe_url(node: &Request) -> cli::Result<Option<String>> {
         Some(address) if address.contains(':') => format!("[{address}]"),
         Some(address) => address.to_owned(),
     };
-    Ok((port != Some(0)).then(|| format!("http://{host}:{}/healthz", port.unwrap_or(10248))))
+    if port == Some(0) {
+        return Ok(None);
+    }
+    Ok(Some(format!("http://{host}:{}/healthz", port.unwrap_or(10248))))
 }
 
 #[cfg(test)]

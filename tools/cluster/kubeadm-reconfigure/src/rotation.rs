@@ -180,7 +180,8 @@ pub(crate) fn rewrite_secrets(out: &mut Out) -> cli::Result {
 
 /// Returns the paths of all Secrets. They are listed before any is written, since a list expires in minutes.
 fn list_secrets(client: &Client) -> cli::Result<Vec<String>> {
-    let (mut paths, mut token) = (Vec::new(), String::new());
+    let mut paths = Vec::new();
+    let mut token = String::new();
     loop {
         let page_path =
             format!("/api/v1/secrets?limit={PAGE_SIZE}&continue={}", http_client::percent_encode(&token, ""));

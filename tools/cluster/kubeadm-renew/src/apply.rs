@@ -45,9 +45,11 @@ pub(crate) fn apply(
     let pods = if is_repair { unready_pods(node) } else { plan.pods.clone() };
     if !pods.is_empty() {
         let interrupts_clients = is_in_service && node.is_live && pods.contains(&StaticPod::ApiServer);
-        let _diversion = interrupts_clients.then(|| Diversion::start(&node.platform));
+        let _diversion = if interrupts_clients { Some(Diversion::start(&node.platform)) } else { None };
         node.pods().restart(&pods, deadline).context("restarting the static pods")?;
-        pods.iter().try_for_each(|pod| steps.out.emit(&node.change(&pod.manifest_path(), Action::Update)))?;
+        for pod in pods.iter() {
+            steps.out.emit(&node.change(&pod.manifest_path(), Action::Update))?;
+        }
         steps.done("restart-pods")?;
     }
     if node.is_live {
@@ -99,5 +101,8 @@ fn renew_kubelet(
     }
     node.remove(marks::RESTART_KUBELET)?;
     let paths = plan.kubelet.paths().into_iter().chain([KUBELET_UNIT]);
-    paths.map(|path| node.change(path, Action::Update)).try_for_each(|record| out.emit(&record))
+    for record in paths.map(|path| node.change(path, Action::Update)) {
+        out.emit(&record)?;
+    }
+    Ok(())
 }

@@ -42,7 +42,9 @@ pub(crate) fn run(node: &Node, out: &mut Out) -> cli::Result {
             return Ok(Answer::Yes);
         }
         let error = result.err().map(|error| error.to_string());
-        if let Some(message) = error.as_ref().filter(|_| error != last_error) {
+        if error != last_error
+            && let Some(message) = error.as_ref()
+        {
             cli::warn(format!("{message}; retrying"));
         }
         last_error = error;
@@ -67,7 +69,8 @@ fn watch(client: &Client, node: &Node, out: &mut Out) -> cli::Result<()> {
                     .with_current(format!("{}: {reason}", metadata.name)),
             )?;
         } else if approve(client, &path, &metadata)? {
-            let (target, path) = (spec.username, Some(path));
+            let target = spec.username;
+            let path = Some(path);
             out.emit(&Change {
                 target,
                 path,

@@ -75,7 +75,8 @@ impl<'a> Issuer<'a> {
 
     /// Creates the CAs and a key for tokens, with the cluster's algorithm. Returns their directory.
     pub(crate) fn create_authority(&self) -> cli::Result<String> {
-        let (directory, config) = (format!("{STATE_DIR}/new"), format!("{STATE_DIR}/new/kubeadm.yaml"));
+        let directory = format!("{STATE_DIR}/new");
+        let config = format!("{STATE_DIR}/new/kubeadm.yaml");
         // kubeadm would keep the files of an interrupted run.
         std::fs::remove_dir_all(self.node.root.path(&directory)).ok();
         self.node.create_private_dir(&directory)?;

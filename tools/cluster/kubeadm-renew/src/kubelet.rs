@@ -79,7 +79,7 @@ impl KubeletPlan {
             (self.is_kubeconfig_due, KUBELET_CONF),
             (self.is_serving_due, SERVING_CERTIFICATE),
         ];
-        files.into_iter().filter_map(|(is_due, path)| is_due.then_some(path)).collect()
+        files.into_iter().filter_map(|(is_due, path)| if is_due { Some(path) } else { None }).collect()
     }
 
     pub(crate) fn needs_restart(&self) -> bool {

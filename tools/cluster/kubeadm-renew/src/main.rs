@@ -242,7 +242,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let node = node.open()?;
             let plan = Plan::build(&node, scope.scope(), false, scope.keep_etcd, SystemTime::now())?;
             let changes = plan.changes(&node);
-            changes.iter().try_for_each(|change| out.emit(change))?;
+            for change in changes.iter() {
+                out.emit(change)?;
+            }
             let answer = out.emit_findings(&plan.findings)?;
             Ok(Answer::from(changes.is_empty() && answer == Answer::Yes))
         }
@@ -265,7 +267,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let half = Scope::Within(scope.within.map_or(Duration::ZERO, |time| *time / 2));
                 is_urgent = !Plan::build(&node, half, true, true, SystemTime::now())?.certificates.is_empty();
             }
-            let turn = take_turns.then(|| Turn::take(&node, **timeout, is_urgent)).transpose()?;
+            let turn = if *take_turns { Some(Turn::take(&node, **timeout, is_urgent)?) } else { None };
             let keeps_etcd = scope.keep_etcd || turn.as_ref().is_some_and(|turn| turn.lacks_peer);
             let _lock = node.lock(Instant::now() + **timeout)?;
             let plan =

@@ -49,21 +49,29 @@ impl Plan {
         };
         let kubelet = KubeletPlan::build(node, scope, now, &mut findings)?;
         let can_issue = node.api_server.is_some() && node.root.path(&node.pki_path("ca.key")).exists();
-        if let Some(name) = kubelet.locked_out_as.as_deref().filter(|_| !can_issue && !has_credentials) {
+        if !can_issue
+            && !has_credentials
+            && let Some(name) = kubelet.locked_out_as.as_deref()
+        {
             findings.push(LOCKED_OUT.finding(name, Status::Fail));
         }
         let is_repair_pending = node.root.path(marks::REPAIR).exists();
-        let pods = match scope {
-            _ if !node.is_live => Vec::new(),
-            Scope::Expired if certificates.is_empty() && !kubelet.needs_restart() && !is_repair_pending => {
-                Vec::new()
-            }
-            Scope::Expired => unready_pods(node),
-            Scope::All | Scope::Within(_) => {
-                let mut pods = outdated_pods(node, &certificates)?;
-                // Without one of its members, etcd would lose its quorum in a restart.
-                pods.retain(|pod| !keeps_etcd || *pod != StaticPod::Etcd);
-                with_dependents(pods)
+        let pods = if !node.is_live {
+            Vec::new()
+        } else {
+            match scope {
+                Scope::Expired
+                    if certificates.is_empty() && !kubelet.needs_restart() && !is_repair_pending =>
+                {
+                    Vec::new()
+                }
+                Scope::Expired => unready_pods(node),
+                Scope::All | Scope::Within(_) => {
+                    let mut pods = outdated_pods(node, &certificates)?;
+                    // Without one of its members, etcd would lose its quorum in a restart.
+                    pods.retain(|pod| !keeps_etcd || *pod != StaticPod::Etcd);
+                    with_dependents(pods)
+                }
             }
         };
         Ok(Self { scope, certificates, kubelet, pods, is_repair_pending, findings })
@@ -73,7 +81,9 @@ impl Plan {
     pub(crate) fn changes(&self, node: &Node) -> Vec<Change> {
         let mut paths: Vec<_> = self.certificates.iter().map(|due| due.path.clone()).collect();
         paths.extend(self.kubelet.paths().into_iter().map(str::to_owned));
-        paths.extend(self.kubelet.needs_restart().then(|| KUBELET_UNIT.to_owned()));
+        if self.kubelet.needs_restart() {
+            paths.push(KUBELET_UNIT.to_owned());
+        }
         paths.extend(self.pods.iter().map(|pod| pod.manifest_path()));
         let mut changes: Vec<_> = paths.iter().map(|path| node.change(path, Action::Update)).collect();
         if self.is_repair_pending {

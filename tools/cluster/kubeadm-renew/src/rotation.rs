@@ -140,7 +140,8 @@ impl<'a> Rotation<'a> {
         if !self.is_due()? {
             return Ok(Answer::Yes);
         }
-        let (node, keys) = (self.node, &self.keys);
+        let node = self.node;
+        let keys = &self.keys;
 
         match self.phase {
             Phase::Trust => {
@@ -205,7 +206,8 @@ impl<'a> Rotation<'a> {
     }
 
     fn sign(&self, authorities: &str, token_keys: &str, kubeadm: &Path) -> cli::Result<()> {
-        let (node, keys) = (self.node, &self.keys);
+        let node = self.node;
+        let keys = &self.keys;
         if keys.private_ca_key.is_empty() {
             return Err(Error::invalid(format!("reading {KEYS_FILE}"), "it has no private keys"));
         }
@@ -237,7 +239,8 @@ impl<'a> Rotation<'a> {
 
     /// Gives the controller manager a file of its own with this certificate, or else ca.crt again.
     fn set_signer(&self, certificate: Option<&str>) -> cli::Result<()> {
-        let (node, pod) = (self.node, StaticPod::ControllerManager);
+        let node = self.node;
+        let pod = StaticPod::ControllerManager;
         let [own, usual] =
             [SIGNER_FILE, "ca.crt"].map(|name| format!("{SIGNER_FLAG}={}", node.pki_path(name)));
         if let Some(certificate) = certificate {

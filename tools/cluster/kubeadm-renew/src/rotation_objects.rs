@@ -61,7 +61,9 @@ pub(crate) fn restart_daemon_pods(node: &Node, deadline: Instant) -> cli::Result
     let list = || client.list::<Object>("/api/v1/pods", &query, soon()).unavailable(context);
     let mut pods = poll(deadline, list)?;
     pods.retain(|pod| pod.metadata.owner_references.iter().any(|owner| owner.kind == "DaemonSet"));
-    pods.iter().try_for_each(|pod| poll(deadline, || delete(&client, pod, "pods")))?;
+    for pod in pods.iter() {
+        poll(deadline, || delete(&client, pod, "pods"))?;
+    }
     // Until then, the roll would take the former pods for the new ones.
     poll(deadline, || {
         match list()?.iter().find(|pod| pods.iter().any(|old| old.metadata.uid == pod.metadata.uid)) {

@@ -25,10 +25,11 @@ pub(crate) struct Spec {
 impl Spec {
     /// Fails with the reason why the request must stay pending.
     pub(crate) fn check(&self, platform: &Platform) -> Result<(), String> {
-        let node = self
-            .username
-            .strip_prefix("system:node:")
-            .filter(|_| self.groups.iter().any(|group| group == NODES_GROUP));
+        let node = if self.groups.iter().any(|group| group == NODES_GROUP) {
+            self.username.strip_prefix("system:node:")
+        } else {
+            None
+        };
         let node = node.ok_or("its user is not a kubelet")?;
         let mut nodes = platform.control_planes().chain(platform.with_role(Role::Worker));
         let host =
@@ -46,7 +47,10 @@ impl Spec {
         let addresses =
             request.ip_addresses.iter().filter(|address| host.addresses().all(|own| own != **address));
         let foreign = names.chain(addresses.map(ToString::to_string)).next();
-        foreign.map_or(Ok(()), |name| Err(format!("the document does not give {name:?} to {}", host.name)))
+        if let Some(name) = foreign {
+            return Err(format!("the document does not give {name:?} to {}", host.name));
+        }
+        Ok(())
     }
 }
 

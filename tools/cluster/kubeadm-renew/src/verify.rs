@@ -38,7 +38,7 @@ fn check(node: &Node, plan: &Plan) -> cli::Result<()> {
             let url = format!("https://{address}");
             check_served(node, &url, &path)?;
             // In a roll the balancers do not use this server. After a repair, they have to again.
-            local_api = (plan.scope != Scope::Expired).then_some(url);
+            local_api = if plan.scope == Scope::Expired { None } else { Some(url) };
         }
         if node.root.path(ADMIN_CONF).exists() {
             check_login(node, ADMIN_CONF, local_api.as_deref())?;

@@ -145,7 +145,9 @@ mod tests {
     fn another_backup_or_other_members_start_a_new_restore() {
         let mut reports = after(60, [Phase::Stopped; 2]);
         assert_eq!(outcome(&reports[..1], true).0, 0);
-        reports.iter_mut().for_each(|report| report.snapshot = "t".into());
+        for report in &mut reports {
+            report.snapshot = "t".into();
+        }
         assert_eq!(outcome(&reports, true).0, 0);
     }
 
@@ -153,7 +155,9 @@ mod tests {
     fn only_a_recent_restore_of_a_healthy_cluster_counts_as_done() {
         let mut reports = after(60, [Phase::Finished; 2]);
         assert_eq!([false, true].map(|force| outcome(&reports, force)), [(60, false), (0, false)]);
-        reports.iter_mut().for_each(|report| report.is_healthy = false);
+        for report in &mut reports {
+            report.is_healthy = false;
+        }
         assert_eq!(outcome(&reports, false), (0, false));
         assert_eq!(outcome(&after(9000, [Phase::Finished; 2]), false), (0, true));
     }

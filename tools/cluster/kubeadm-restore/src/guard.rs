@@ -95,14 +95,18 @@ pub(crate) fn check(
     let fail = |rule: Rule| rule.finding(&node.host.name, Status::Fail);
     let mut findings: Vec<_> =
         restore.running_outside.iter().map(|host| LEFT_OUT.finding(host, Status::Fail)).collect();
-    findings.extend(restore.is_refused.then(|| fail(HEALTHY)));
+    if restore.is_refused {
+        findings.push(fail(HEALTHY));
+    }
     findings.extend(check_cluster(node, backup)?);
     findings.extend(
         former.missing.iter().map(|pod| Finding { file: Some(pod.manifest_path()), ..fail(NO_FORMER) }),
     );
     if node.has_static_pods() {
         let data_dir = node.etcd.as_ref().and_then(|etcd| etcd.flag_file("--data-dir"));
-        findings.extend((data_dir.is_none() || node.api_server.is_none()).then(|| fail(NO_ETCD)));
+        if data_dir.is_none() || node.api_server.is_none() {
+            findings.push(fail(NO_ETCD));
+        }
         findings.extend(node.etcd.as_ref().and_then(|etcd| etcd.flag("--wal-dir")).map(|_| fail(WAL_DIR)));
         findings.extend(check_expiry(node)?);
     } else if !node.root.is_reset().context("looking at /etc/kubernetes")? {
@@ -137,7 +141,7 @@ fn check_cluster(node: &Node, backup: &Backup) -> cli::Result<Option<Finding>> {
     let mut lines = pem.rsplit(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let has_ca =
         lines.find(|line| line.len() >= PEM_LINE_BYTES).map_or(Ok(false), |line| backup.contains(line))?;
-    Ok((!has_ca).then(|| fail(OTHER_CLUSTER)))
+    Ok(if has_ca { None } else { Some(fail(OTHER_CLUSTER)) })
 }
 
 fn check_expiry(node: &Node) -> cli::Result<Vec<Finding>> {
@@ -171,10 +175,12 @@ fn check_versions(node: &Node, metadata: &Metadata) -> Vec<Finding> {
         [(&metadata.etcd_image, version(node.etcd.as_ref())), (&metadata.api_server_image, Some(kubernetes))];
     let check = |(image, own): (&Option<String>, Option<(u32, u32)>)| {
         let (image, own) = image.as_deref().zip(own)?;
-        (minor_version(image)? > own).then(|| {
+        if minor_version(image)? > own {
             let finding = VERSION.finding(&node.host.name, Status::Fail);
-            finding.with_current(image).with_expected(format!("{}.{} or older", own.0, own.1))
-        })
+            Some(finding.with_current(image).with_expected(format!("{}.{} or older", own.0, own.1)))
+        } else {
+            None
+        }
     };
     pairs.into_iter().filter_map(check).collect()
 }

@@ -41,26 +41,32 @@ pub(crate) fn files_to_restore(node: &Node, archive: &Archive) -> cli::Result<Ve
             (None, _) => file.path.clone(),
         };
         let current = node.read(&path)?.unwrap_or_default();
-        let is_needed = match name.and_then(|name| name.rsplit_once('.')) {
-            _ if current == file.content => false,
-            _ if is_encryption => true,
-            // The hosts' settings do not go back with the data.
-            _ if path == AppliedDocument::PATH || path == AppliedDirectory::PATH => current.is_empty(),
-            _ if path == zabbix::Secrets::PATH || path == zabbix::DUMP_PATH => current.is_empty(),
-            Some(("sa", "key" | "pub")) => true,
-            // A CA that is intact stays: it may have been extended since the backup.
-            Some((base, "crt")) if CA_NAMES.contains(&base) => {
-                pki::x509::parse_certificates(&current).is_err()
+        let is_needed = if current == file.content {
+            false
+        } else {
+            match name.and_then(|name| name.rsplit_once('.')) {
+                _ if is_encryption => true,
+                // The hosts' settings do not go back with the data.
+                _ if path == AppliedDocument::PATH || path == AppliedDirectory::PATH => current.is_empty(),
+                _ if path == zabbix::Secrets::PATH || path == zabbix::DUMP_PATH => current.is_empty(),
+                Some(("sa", "key" | "pub")) => true,
+                // A CA that is intact stays: it may have been extended since the backup.
+                Some((base, "crt")) if CA_NAMES.contains(&base) => {
+                    pki::x509::parse_certificates(&current).is_err()
+                }
+                Some((base, "key")) if CA_NAMES.contains(&base) => {
+                    let certificate = node.read(&format!("{directory}/{base}.crt"))?.unwrap_or_default();
+                    let is_intact = pki::x509::parse_certificates(&certificate).is_ok();
+                    !is_intact
+                        || (!is_key_of(&current, &certificate) && is_key_of(&file.content, &certificate))
+                }
+                Some((base, _)) if OWN_CERTIFICATES.iter().any(|(own, _)| *own == base) => false,
+                _ => current.is_empty() && is_read_by_api_server(node, &path),
             }
-            Some((base, "key")) if CA_NAMES.contains(&base) => {
-                let certificate = node.read(&format!("{directory}/{base}.crt"))?.unwrap_or_default();
-                let is_intact = pki::x509::parse_certificates(&certificate).is_ok();
-                !is_intact || (!is_key_of(&current, &certificate) && is_key_of(&file.content, &certificate))
-            }
-            Some((base, _)) if OWN_CERTIFICATES.iter().any(|(own, _)| *own == base) => false,
-            _ => current.is_empty() && is_read_by_api_server(node, &path),
         };
-        restored.extend(is_needed.then(|| NodeFile { path, ..file.clone() }));
+        if is_needed {
+            restored.push(NodeFile { path, ..file.clone() });
+        }
     }
     if let (None, Some(path)) = (&metadata.encryption_config, encryption_path) {
         let content =
@@ -86,15 +92,19 @@ pub(crate) fn missing_certificates(
 ) -> cli::Result<Vec<(String, &'static str)>> {
     let directory = certificates_dir(node, archive);
     let mut missing = Vec::new();
-    for (base, phase) in OWN_CERTIFICATES.into_iter().filter(|_| node.has_static_pods()) {
-        let read = |ending| node.read(&format!("{directory}/{base}.{ending}")).map(Option::unwrap_or_default);
-        let (key, certificate) = (read("key")?, read("crt")?);
-        // A key of an unknown type is no reason to replace a certificate.
-        let is_unknown_key = !key.is_empty()
-            && pki::x509::public_key(&key).is_err()
-            && pki::x509::parse_certificates(&certificate).is_ok();
-        if !is_key_of(&key, &certificate) && !is_unknown_key {
-            missing.push((format!("{directory}/{base}"), phase));
+    if node.has_static_pods() {
+        for (base, phase) in OWN_CERTIFICATES {
+            let read =
+                |ending| node.read(&format!("{directory}/{base}.{ending}")).map(Option::unwrap_or_default);
+            let key = read("key")?;
+            let certificate = read("crt")?;
+            // A key of an unknown type is no reason to replace a certificate.
+            let is_unknown_key = !key.is_empty()
+                && pki::x509::public_key(&key).is_err()
+                && pki::x509::parse_certificates(&certificate).is_ok();
+            if !is_key_of(&key, &certificate) && !is_unknown_key {
+                missing.push((format!("{directory}/{base}"), phase));
+            }
         }
     }
     Ok(missing)
@@ -125,7 +135,7 @@ pub(crate) fn issue_certificate(
 /// Returns the file of the backup's encryption keys if the node's API server has no flag for any.
 pub(crate) fn missing_encryption_flag<'a>(node: &Node, archive: &'a Archive) -> Option<&'a str> {
     let has_flag = node.api_server.as_ref()?.flag_file(ENCRYPTION_FLAG).is_some();
-    archive.metadata.encryption_config.as_deref().filter(|_| !has_flag)
+    if has_flag { None } else { archive.metadata.encryption_config.as_deref() }
 }
 
 /// Writes the API server's manifest with the flag for these keys, which starts the pod.
@@ -179,16 +189,17 @@ fn with_identity_provider(config: &str) -> Option<String> {
     }
     let comments: String = config.split_inclusive('\n').take_while(|line| line.starts_with('#')).collect();
     // The API server reads a file that starts with a brace as JSON, and any other as YAML, of which JSON is a part.
-    has_changed.then(|| format!("{comments}{document:#}\n"))
+    if has_changed { Some(format!("{comments}{document:#}\n")) } else { None }
 }
 
 fn with_flag(manifest: &str, flag: &str) -> Option<String> {
     let program_line = manifest.lines().find(|line| line.trim() == "- kube-apiserver")?;
     let item_start = program_line.strip_suffix("kube-apiserver")?;
     let line = format!("\n{program_line}\n");
-    manifest
-        .contains(&line)
-        .then(|| manifest.replacen(&line, &format!("{line}{item_start}{}\n", json!(flag)), 1))
+    if !manifest.contains(&line) {
+        return None;
+    }
+    Some(manifest.replacen(&line, &format!("{line}{item_start}{}\n", json!(flag)), 1))
 }
 
 #[cfg(test)]

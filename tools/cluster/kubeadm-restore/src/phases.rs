@@ -81,7 +81,9 @@ impl<'a> Run<'a> {
                     .map(|_| StaticPod::ApiServer.manifest_path()),
             );
         }
-        paths.iter().try_for_each(|path| out.emit(&self.change(path)))?;
+        for path in &paths {
+            out.emit(&self.change(path))?;
+        }
         self.explain_versions(out)?;
         Ok(Answer::No)
     }
@@ -167,7 +169,8 @@ impl<'a> Run<'a> {
     fn reach(&mut self, phase: Phase) -> cli::Result<()> {
         let phase = self.phase.map_or(phase, |current| current.max(phase));
         self.phase = Some(phase);
-        let (snapshot, members) = (self.backup.snapshot_hash.clone(), self.restore.members.clone());
+        let snapshot = self.backup.snapshot_hash.clone();
+        let members = self.restore.members.clone();
         let state = State { id: self.restore.id, snapshot, members, phase };
         self.node.root.store_state(STATE_PATH, &state).context("writing the state")
     }
@@ -218,7 +221,9 @@ impl<'a> Run<'a> {
         self.node.installed_pods.iter().try_for_each(|pod| pods.request_stop(*pod)).context(context)?;
         // The API server would wait 30 s for its watches, and nothing that it could still write is kept.
         let pid = pods.process(StaticPod::ApiServer).and_then(|process| i32::try_from(process.pid).ok());
-        if let Some(pid) = pid.filter(|_| self.node.is_live) {
+        if self.node.is_live
+            && let Some(pid) = pid
+        {
             let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
         }
         pods.stop(&self.node.installed_pods, deadline).context(context)
@@ -239,7 +244,8 @@ impl<'a> Run<'a> {
 
     /// Starts etcd, and the API server only when the members are one cluster.
     fn start(&self, deadline: Instant, out: &mut Out) -> cli::Result<()> {
-        let (node, context) = (self.node, "starting the static pods");
+        let node = self.node;
+        let context = "starting the static pods";
         if !node.has_static_pods() {
             // kubeadm-init continues an unfinished run with the keys and the data that it finds.
             return node.root.start_run(Operation::Init).context("marking the host for kubeadm-init");
@@ -264,7 +270,8 @@ impl<'a> Run<'a> {
 
     /// Checks that the member has a quorum, the agreed members, the raised revision and no alarm.
     fn check_cluster(&self) -> cli::Result<()> {
-        let (context, deadline) = ("waiting for etcd", Instant::now() + REQUEST_TIMEOUT);
+        let context = "waiting for etcd";
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         let client = survey::local_client(self.node)?;
         client.check_quorum(deadline).unavailable(context)?;
         let members = client.members(deadline).unavailable(context)?;

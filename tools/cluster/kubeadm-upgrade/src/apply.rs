@@ -37,7 +37,8 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
     }
     let deadline = Instant::now() + timeout;
     let _lock = node.node.lock(deadline)?;
-    let (state, progress) = (node.state()?, Progress::load(&node.root)?);
+    let state = node.state()?;
+    let progress = Progress::load(&node.root)?;
     let work = Work::new(&state, &node.target, progress.as_ref());
     let mut findings = skew::check_node(&node.host.name, &state, &node.target, &work);
     if findings.is_empty() && !work.is_due(args.stop_after) {
@@ -99,7 +100,9 @@ impl Upgrade<'_> {
         let (failures, warnings): (Vec<_>, Vec<_>) =
             findings.iter().partition(|finding| finding.is_failing());
         warnings.into_iter().for_each(cli::warn_finding);
-        failures.iter().try_for_each(|finding| self.steps.out.emit(*finding))?;
+        for finding in failures.iter() {
+            self.steps.out.emit(*finding)?;
+        }
         if !failures.is_empty() {
             self.steps.failed("check", "guard")?;
         }
@@ -170,7 +173,8 @@ impl Upgrade<'_> {
     }
 
     fn prepare(&mut self) -> cli::Result<()> {
-        let (node, manager) = (self.node, self.manager()?);
+        let node = self.node;
+        let manager = self.manager()?;
         let needs_docker = self.work.containerd.is_some() || self.progress.containerd.is_some();
         if !self.is_resumed {
             self.progress.held_packages = manager.held_packages().context(PACKAGES)?;
@@ -178,7 +182,7 @@ impl Upgrade<'_> {
         }
         // For dnf, repo-setup's exclusions keep a general upgrade from installing the repository's kubelet.
         if manager.is_apt() {
-            let containerd = manager.installed_containerd().filter(|_| needs_docker);
+            let containerd = if needs_docker { manager.installed_containerd() } else { None };
             for name in containerd.into_iter().chain(["kubelet"]).map(str::to_owned) {
                 if !self.progress.held_packages.contains(&name)
                     && !self.progress.temporary_holds.contains(&name)
@@ -249,9 +253,10 @@ impl Upgrade<'_> {
     }
 
     fn pass_on_changes(&mut self, output: &RunOutput) -> cli::Result<()> {
-        installation::records::<Change>(output, "change")
-            .iter()
-            .try_for_each(|change| self.steps.out.emit(change))
+        for change in installation::records::<Change>(output, "change").iter() {
+            self.steps.out.emit(change)?;
+        }
+        Ok(())
     }
 
     /// Runs a transaction of the package manager, and restores the holds whatever its result.
@@ -281,13 +286,15 @@ impl Upgrade<'_> {
     }
 
     fn outdated_packages(&self, names: &[&str]) -> cli::Result<Vec<Package>> {
-        let (manager, wanted) = (self.manager()?, &self.node.target.kubernetes);
+        let manager = self.manager()?;
+        let wanted = &self.node.target.kubernetes;
         let outdated = names.iter().filter(|name| self.node.installed_version(name).as_ref() != Some(wanted));
         Ok(outdated.map(|name| manager.kubernetes(name, wanted)).collect())
     }
 
     fn install_kubernetes(&mut self, names: &[&str]) -> cli::Result<()> {
-        let (node, packages) = (self.node, self.outdated_packages(names)?);
+        let node = self.node;
+        let packages = self.outdated_packages(names)?;
         let before: Vec<_> = packages.iter().map(|package| node.installed_version(&package.name)).collect();
         self.transact(|manager| manager.install(&packages).context(PACKAGES))?;
         for (Package { name, .. }, before) in packages.iter().zip(before) {
@@ -309,12 +316,16 @@ impl Upgrade<'_> {
     }
 
     fn emit(&mut self, change: Option<Change>) -> cli::Result<()> {
-        change.map_or(Ok(()), |change| self.steps.out.emit(&change))
+        if let Some(change) = change {
+            self.steps.out.emit(&change)?;
+        }
+        Ok(())
     }
 
     /// Returns the findings of kubeadm's own checks, if they refuse.
     fn upgrade_with_kubeadm(&mut self) -> cli::Result<Vec<Finding>> {
-        let (node, phase) = (self.node, self.work.phase);
+        let node = self.node;
+        let phase = self.work.phase;
         let mut known_cluster = None;
         if self.state.is_control_plane {
             let pods = node.pods();
@@ -367,7 +378,8 @@ impl Upgrade<'_> {
     /// changes. After the last control plane, kube-proxy must have that version too.
     fn verify_control_plane(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "verifying the control plane";
-        let (node, wanted) = (self.node, &self.node.target.kubernetes);
+        let node = self.node;
+        let wanted = &self.node.target.kubernetes;
         let state = node.state()?;
         if let Some((pod, version)) = state.static_pods.iter().find(|(_, version)| version != wanted) {
             let error = Error::invalid(CONTEXT, format!("kubeadm has left {} at {version}", pod.name()));
@@ -375,7 +387,8 @@ impl Upgrade<'_> {
         }
         self.kubeadm().wait_for_pods()?;
         let manifest = node.pods().manifest(StaticPod::ApiServer).context(CONTEXT)?;
-        let own_server = manifest.filter(|_| node.is_live).and_then(|manifest| manifest.api_address());
+        let own_server =
+            if node.is_live { manifest.and_then(|manifest| manifest.api_address()) } else { None };
         let api = node.api()?;
         let cluster =
             poll(self.restart_deadline(), || match api.server_version(own_server).context(CONTEXT)? {
@@ -399,23 +412,30 @@ impl Upgrade<'_> {
             etcd.into_iter().chain(self.state.static_pods.iter().map(|(pod, from)| (*pod, from, wanted)));
         let changes: Vec<_> =
             pods.map(|(pod, from, to)| work::pod_change(&node.host.name, pod, from, to)).collect();
-        changes.into_iter().try_for_each(|change| self.emit(change))
+        for change in changes {
+            self.emit(change)?;
+        }
+        Ok(())
     }
 
     /// Checks that the new kubelet is not newer than any API server. A worker may not list pods, so it asks
     /// each server that answers.
     fn check_api_servers(&self) -> cli::Result<Option<Finding>> {
         const CONTEXT: &str = "reading the versions of the API servers";
-        let (node, api) = (self.node, self.node.api()?);
+        let node = self.node;
+        let api = self.node.api()?;
         let mut servers = VersionsByNode::new();
         if self.state.is_control_plane {
             servers = poll(self.restart_deadline(), || api.cluster().context(CONTEXT))?.api_servers;
         } else {
-            for host in node.platform.control_planes().filter(|_| node.is_live) {
-                let mut addresses =
-                    host.addresses().map(|ip| SocketAddr::new(ip, node.platform.network.api_port));
-                let version = addresses.find_map(|address| api.server_version(Some(address)).ok().flatten());
-                servers.extend(version.map(|version| (host.name.clone(), version)));
+            if node.is_live {
+                for host in node.platform.control_planes() {
+                    let mut addresses =
+                        host.addresses().map(|ip| SocketAddr::new(ip, node.platform.network.api_port));
+                    let version =
+                        addresses.find_map(|address| api.server_version(Some(address)).ok().flatten());
+                    servers.extend(version.map(|version| (host.name.clone(), version)));
+                }
             }
         }
         if servers.is_empty() {
@@ -430,7 +450,8 @@ impl Upgrade<'_> {
     /// Kubernetes may bring a new pause image.
     fn upgrade_containerd(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "upgrading containerd";
-        let (node, wanted) = (self.node, self.work.containerd.clone());
+        let node = self.node;
+        let wanted = self.work.containerd.clone();
         if let Some(wanted) = &wanted {
             let is_outdated = self
                 .state
@@ -491,7 +512,8 @@ impl Upgrade<'_> {
 
     fn upgrade_kubelet(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "waiting for the kubelet";
-        let (node, wanted) = (self.node, &self.node.target.kubernetes);
+        let node = self.node;
+        let wanted = &self.node.target.kubernetes;
         let name = node.name()?;
         let api = node.api()?;
         self.install_kubernetes(&["kubelet", "kubectl"])?;

@@ -57,7 +57,8 @@ pub(crate) struct Comparison<'a> {
 impl Comparison<'_> {
     pub(crate) fn findings(&self) -> cli::Result<Vec<Finding>> {
         let node = self.node;
-        let (kubeadm, api_server) = (node.installed_version("kubeadm"), self.state.static_pods.first());
+        let kubeadm = node.installed_version("kubeadm");
+        let api_server = self.state.static_pods.first();
         let patches = kubeadm_run::patches_directory(node, self.args)?;
         let mut rewrite = Rewrite {
             cluster: self.cluster,

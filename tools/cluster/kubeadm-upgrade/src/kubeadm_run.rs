@@ -95,7 +95,9 @@ fn arguments(first: Option<&Version>, patches: Option<String>, words: &[String])
             args.extend(["apply".into(), format!("v{version}"), "--yes".into()]);
             // kubeadm rejects this flag beside a configuration file.
             let has_config = flag_value(words, "--config").is_some();
-            args.extend((!version.prerelease.is_empty() && !has_config).then(|| APPLY_ONLY_FLAGS[0].into()));
+            if !version.prerelease.is_empty() && !has_config {
+                args.push(APPLY_ONLY_FLAGS[0].into());
+            }
         }
         None => args.push("node".into()),
     }
@@ -142,8 +144,9 @@ impl Kubeadm<'_> {
         args: &UpgradeArgs,
         cluster: Option<&Cluster>,
     ) -> cli::Result<Result<(), RunError>> {
-        let (node, wanted) = (self.node, &self.node.target.kubernetes);
-        let first = self.progress.is_first.then_some(wanted);
+        let node = self.node;
+        let wanted = &self.node.target.kubernetes;
+        let first = if self.progress.is_first { Some(wanted) } else { None };
         let mut words = args.words.clone();
         let mut skipped = kubeadm::take_skipped_phases(&mut words);
         let mut variables = Vec::new();
@@ -229,7 +232,8 @@ impl Kubeadm<'_> {
         if !self.node.is_live || cluster.api_servers.len() < 2 || !self.has_new_api_server() {
             return Ok(());
         }
-        let (api, name) = (self.node.api()?, self.node.name()?);
+        let api = self.node.api()?;
+        let name = self.node.name()?;
         poll(self.pod_deadline(), || match api.cluster().context(CONTEXT)?.api_servers.get(&name) {
             Some(version) if *version == self.node.target.kubernetes => Ok(()),
             _ => Err(Error::unavailable(CONTEXT, "the kubelet has not reported it")
@@ -257,7 +261,8 @@ impl Kubeadm<'_> {
     /// own API server, so the node may be not ready for a minute after that has restarted.
     fn run(&self, args: &[String], variables: &[(String, String)]) -> cli::Result<Result<(), RunError>> {
         let stop = StopSignal::on_signals().unavailable("catching signals")?;
-        let (mut attempt, deadline) = (1, self.pod_deadline());
+        let mut attempt = 1;
+        let deadline = self.pod_deadline();
         loop {
             match self.invocation(args)?.run_with_env(variables) {
                 Err(failure) if attempt < MAX_ATTEMPTS && is_transient(&failure) && !stop.is_requested() => {
@@ -353,10 +358,11 @@ impl Kubeadm<'_> {
 
     /// Deletes what kubeadm has copied during this upgrade, except the former manifests.
     pub(crate) fn remove_copies(&self) -> cli::Result<()> {
-        self.own_directories(&DISPOSABLE).into_iter().try_for_each(|directory| {
+        for directory in self.own_directories(&DISPOSABLE) {
             fs::remove_dir_all(&directory)
-                .map_err(|error| Error::unavailable(format!("removing {}", directory.display()), error))
-        })
+                .map_err(|error| Error::unavailable(format!("removing {}", directory.display()), error))?;
+        }
+        Ok(())
     }
 
     fn own_directories(&self, prefixes: &[&str]) -> Vec<PathBuf> {

@@ -185,13 +185,16 @@ fn plan(args: &UpgradeArgs, out: &mut Out) -> cli::Result {
     if !node.has_joined()? {
         return Ok(Answer::Yes);
     }
-    let (state, progress) = (node.state()?, Progress::load(&node.root)?);
+    let state = node.state()?;
+    let progress = Progress::load(&node.root)?;
     let work = Work::new(&state, &node.target, progress.as_ref());
     let mut findings = skew::check_node(&node.host.name, &state, &node.target, &work);
     let is_due = findings.is_empty() && work.is_due(args.stop_after);
     if is_due {
         let changes = work.changes(&node.host.name, &state, &node.tools(), &node.target, args.stop_after);
-        changes.iter().try_for_each(|change| out.emit(change))?;
+        for change in changes.iter() {
+            out.emit(change)?;
+        }
         findings.extend(preflight::check(&node, args, &state, &work, progress.as_ref())?);
         if work.phase != Phase::NotStarted {
             let reason = "an earlier upgrade of this node was not finished, and will be continued";

@@ -59,7 +59,8 @@ pub(crate) fn check(
     if work.phase != Phase::NotStarted {
         return Ok(findings);
     }
-    let (host, wanted) = (&node.host.name, &node.target.kubernetes);
+    let host = &node.host.name;
+    let wanted = &node.target.kubernetes;
     if work.kubeadm_stage.is_some() {
         findings.extend(check_kubelet_flags(host, &kubelet_flag_files(node), wanted));
         findings.extend(check_containerd_minimum(host, state.containerd.in_effect(), wanted));
@@ -172,11 +173,13 @@ fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<F
         || kubelet_flag_files(node)
             .iter()
             .any(|(_, text)| uncommented_lines(text).any(|line| line.contains("--fail-cgroupv1=false")));
-    (is_v1 && !is_allowed && minor(&node.target.kubernetes) >= REJECTS_CGROUP_V1).then(|| {
+    if is_v1 && !is_allowed && minor(&node.target.kubernetes) >= REJECTS_CGROUP_V1 {
         let fix = "boot with systemd.unified_cgroup_hierarchy=1; or roll out `failCgroupV1: false` first, and give kubeadm --ignore-preflight-errors=SystemVerification";
         let why = "the kubelet of 1.35 and later does not start on cgroup v1";
-        refusal(&node.host.name, "cgroup", why, fix).with_current("v1").with_expected("v2")
-    })
+        Some(refusal(&node.host.name, "cgroup", why, fix).with_current("v1").with_expected("v2"))
+    } else {
+        None
+    }
 }
 
 fn check_disk_space(node: &Installation) -> Option<Finding> {
@@ -184,17 +187,21 @@ fn check_disk_space(node: &Installation) -> Option<Finding> {
     let needed_bytes = size_of(&node.root.path(&manifest.flag_file("--data-dir")?));
     let statistics = nix::sys::statvfs::statvfs(&node.root.path("/etc/kubernetes")).ok()?;
     let free_bytes = u128::from(statistics.blocks_available()) * u128::from(statistics.fragment_size());
-    (free_bytes < u128::from(needed_bytes)).then(|| {
+    if free_bytes < u128::from(needed_bytes) {
         let why = "there is no room for kubeadm's copy of etcd's data in /etc/kubernetes/tmp";
-        refusal(
-            &node.host.name,
-            "disk-space",
-            why,
-            "free some space; earlier upgrades may have left copies there",
+        Some(
+            refusal(
+                &node.host.name,
+                "disk-space",
+                why,
+                "free some space; earlier upgrades may have left copies there",
+            )
+            .with_current(format!("{} MiB", free_bytes >> 20))
+            .with_expected(format!("{} MiB", needed_bytes >> 20)),
         )
-        .with_current(format!("{} MiB", free_bytes >> 20))
-        .with_expected(format!("{} MiB", needed_bytes >> 20))
-    })
+    } else {
+        None
+    }
 }
 
 fn size_of(directory: &Path) -> u64 {
@@ -224,8 +231,10 @@ fn check_containerd_path(host: &str, from: &Version, to: &Version) -> Option<Fin
         (from, to) => from.0 == to.0 && to.1 <= from.1 + 1,
     };
     let why = "containerd does not test upgrades that skip releases";
-    (!is_tested)
-        .then(|| warning(host, "containerd", why).with_current(from).with_expected(versions::as_written(to)))
+    if is_tested {
+        return None;
+    }
+    Some(warning(host, "containerd", why).with_current(from).with_expected(versions::as_written(to)))
 }
 
 /// Asks runtime-config whether it can make the configuration fit the new containerd.

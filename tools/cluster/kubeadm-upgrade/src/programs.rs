@@ -65,7 +65,10 @@ fn query(program: &Path, args: &[&str]) -> Option<String> {
     let mut command = Command::new(program);
     command.env("LC_ALL", "C").args(args);
     let output = process::run(&mut command, &RunOptions::with_timeout(QUERY_TIMEOUT)).ok()?;
-    output.exit.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    if !output.exit.success() {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Asks the file `path`, which is the program `name`, for its version.

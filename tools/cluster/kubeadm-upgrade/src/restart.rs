@@ -36,9 +36,10 @@ pub(crate) fn check_etcd(node: &Installation, manifests: &Manifests) -> cli::Res
     if members.voters().count() < MIN_ETCD_MEMBERS {
         return Err(Error::invalid(CONTEXT, "it has no quorum without this member"));
     }
-    members.voters().try_for_each(|member| {
-        connect(&member.client_urls)?.check_quorum(Instant::now() + REQUEST_TIMEOUT).context(CONTEXT)
-    })
+    for member in members.voters() {
+        connect(&member.client_urls)?.check_quorum(Instant::now() + REQUEST_TIMEOUT).context(CONTEXT)?;
+    }
+    Ok(())
 }
 
 /// Stops the pods, and starts them with these manifests. If one does not become ready, the former ones come back.
@@ -65,9 +66,9 @@ pub(crate) fn replace_pods(node: &Installation, manifests: &Manifests, deadline:
     // An etcd that works may have converted its data, so it stays.
     former.retain(|(pod, _)| *pod != StaticPod::Etcd || failed == StaticPod::Etcd);
     if let Err(error) = start(node, &former, Instant::now() + POD_TIMEOUT) {
-        former
-            .iter()
-            .try_for_each(|(pod, manifest)| node.write(&pod.manifest_path(), manifest.as_bytes(), 0o600))?;
+        for (pod, manifest) in former.iter() {
+            node.write(&pod.manifest_path(), manifest.as_bytes(), 0o600)?;
+        }
         cli::warn(format!("the former manifests do not start either: {error}"));
     }
     result.context(format!("starting the new static pods, so those of {backup} are back"))
@@ -83,5 +84,8 @@ fn start(node: &Installation, manifests: &Manifests, deadline: Instant) -> Resul
             wait(*pod)?;
         }
     }
-    manifests.iter().try_for_each(|(pod, _)| wait(*pod))
+    for (pod, _) in manifests.iter() {
+        wait(*pod)?;
+    }
+    Ok(())
 }

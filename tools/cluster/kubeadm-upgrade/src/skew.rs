@@ -19,11 +19,12 @@ const MAX_KUBELET_SKEW: u64 = 3;
 /// Checks that this node's components can reach their versions in one step.
 pub(crate) fn check_node(host: &str, state: &NodeState, target: &Target, work: &Work) -> Vec<Finding> {
     let pods = state.static_pods.iter().filter(|(_, version)| !target.accepts_static_pod(version));
-    let kubelets =
-        state.kubelet.versions().filter(|_| !state.is_going_back).map(|version| ("kubelet", version));
-    let mut components = pods.map(|(pod, version)| (pod.name(), version)).chain(kubelets);
+    let mut components: Vec<_> = pods.map(|(pod, version)| (pod.name(), version)).collect();
+    if !state.is_going_back {
+        components.extend(state.kubelet.versions().map(|version| ("kubelet", version)));
+    }
     if let Some(finding) =
-        components.find_map(|(name, version)| check_path(host, name, version, &target.kubernetes))
+        components.into_iter().find_map(|(name, version)| check_path(host, name, version, &target.kubernetes))
     {
         return vec![finding];
     }
@@ -100,7 +101,7 @@ pub(crate) fn check_cluster(platform: &Platform, selected: &[String], cluster: &
     for (node, current) in &cluster.kubelets {
         if let Some(target) = target_of(node).filter(|target| target != current) {
             let is_going_back = *current > target && cluster.api_servers.values().max() == Some(&target);
-            let finding = check_path(node, "kubelet", current, &target).filter(|_| !is_going_back);
+            let finding = if is_going_back { None } else { check_path(node, "kubelet", current, &target) };
             findings.extend(finding.or_else(|| check_kubelet(node, &target, &api_servers)));
         }
     }
@@ -118,7 +119,11 @@ pub(crate) fn check_kubelet(node: &str, kubelet: &Version, api_servers: &Version
     let fix = format!(
         "upgrade all control planes first, or keep this node back with hosts[].kubernetes: \"{oldest}\""
     );
-    (kubelet > oldest).then(|| with_versions(refusal(node, "version-skew", why, fix), oldest, kubelet))
+    if kubelet > oldest {
+        Some(with_versions(refusal(node, "version-skew", why, fix), oldest, kubelet))
+    } else {
+        None
+    }
 }
 
 /// Refuses components that are too old for the first upgraded API server.
@@ -150,7 +155,10 @@ pub(crate) fn default_etcd(kubernetes: &Version) -> Version {
 /// Returns the etcd that the upgrade installs; `None` for an external etcd.
 fn wanted_etcd(config: &Value, kubernetes: &Version) -> Option<Version> {
     let pinned = config["etcd"]["local"]["imageTag"].as_str().and_then(versions::from_tag);
-    config["etcd"]["external"].is_null().then(|| pinned.unwrap_or_else(|| default_etcd(kubernetes)))
+    if !config["etcd"]["external"].is_null() {
+        return None;
+    }
+    Some(pinned.unwrap_or_else(|| default_etcd(kubernetes)))
 }
 
 fn check_etcd(cluster: &Cluster, kubernetes: &Version) -> Option<Finding> {

@@ -90,7 +90,7 @@ impl Work {
             || state.static_pods.iter().any(|(_, version)| !target.accepts_static_pod(version))
             || (state.has_pause_flag && versions::minor(&target.kubernetes) == REMOVES_PAUSE_FLAG);
         let unfinished_containerd =
-            progress.filter(|_| phase == Phase::Restarting).and_then(|p| p.containerd.as_ref());
+            if phase == Phase::Restarting { progress.and_then(|p| p.containerd.as_ref()) } else { None };
         let containerd = target.containerd.clone().filter(|wanted| {
             state.containerd.versions().any(|version| versions::is_older(version, wanted))
                 || unfinished_containerd == Some(&versions::as_written(wanted))
@@ -219,7 +219,8 @@ pub(crate) mod tests {
 
     #[test]
     fn each_stage_stops_being_due_once_it_is_done() {
-        let (target, old) = (target("1.34.3"), control_plane("1.33.4", "1.33.4"));
+        let target = target("1.34.3");
+        let old = control_plane("1.33.4", "1.33.4");
         assert_eq!(due_stages(&old, &target, None), [true; 3]);
         assert_eq!(
             due_stages(&old, &target, Some(&progress("1.34.3", Phase::NotStarted))),
@@ -235,7 +236,8 @@ pub(crate) mod tests {
 
     #[test]
     fn new_manifests_do_not_prove_that_kubeadm_finished() {
-        let (state, target) = (control_plane("1.34.3", "1.33.4"), target("1.34.3"));
+        let state = control_plane("1.34.3", "1.33.4");
+        let target = target("1.34.3");
         let others = [progress("1.34.3", Phase::KubeadmRunning), progress("1.34.1", Phase::KubeadmFinished)];
         for progress in others.iter().map(Some).chain([None]) {
             assert_eq!(Work::new(&state, &target, progress).kubeadm_stage, Some(Stage::ControlPlane));
@@ -286,7 +288,8 @@ pub(crate) mod tests {
 
     #[test]
     fn the_plan_has_both_versions_of_each_component_in_order() {
-        let (state, target) = (control_plane("1.33.4", "1.33.4"), target("1.34.3"));
+        let state = control_plane("1.33.4", "1.33.4");
+        let target = target("1.34.3");
         let tools = Tools { kubeadm: Some(v("1.33.4")), kubectl: None };
         let changes = Work::new(&state, &target, None).changes("cp1", &state, &tools, &target, Stage::Node);
         let upgraded = |name: &str| format!("-{name} 1.33.4\n+{name} 1.34.3\n");

@@ -56,13 +56,15 @@ pub(crate) fn block_size(plan: &NetworkPlan, family: Family) -> Option<u8> {
 
 /// Checks that the pod network is large enough for the nodes and their pods.
 fn check_pool_capacity(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
-    let (cidr, family) = (&network.cidr, network.cidr.family());
+    let cidr = &network.cidr;
+    let family = network.cidr.family();
     let cidr_text = cidr.to_string();
     let block_size = block_size(plan, family);
     if let Some(limit) = block_size.and_then(|block_size| limits::check_ip_pool(cidr, block_size)) {
         return vec![limit_finding(plan, &network.path, cidr_text, limit)];
     }
-    let (node_count, max_pods) = (plan.node_count(), u64::from(plan.platform.cluster.max_pods));
+    let node_count = plan.node_count();
+    let max_pods = u64::from(plan.platform.cluster.max_pods);
     let mut findings = Vec::new();
     // Each node gets its own pod CIDR, whichever CNI plugin is used.
     let node_range_count = cidr.subnet_count(node_mask(plan, family));

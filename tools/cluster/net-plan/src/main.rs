@@ -147,16 +147,20 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             out.emit_findings(findings)
         }
         Command::Size { file } => {
-            size::sizes(&read_plan(file)?).iter().try_for_each(|size| out.emit(size))?;
+            for size in &size::sizes(&read_plan(file)?) {
+                out.emit(size)?;
+            }
             Ok(Answer::Yes)
         }
         Command::Suggest { source } => {
             let (plan, routes) = source.read_plan_and_routes()?;
             let (suggestions, unresolved_paths) = suggest::suggestions(&plan, &routes);
-            suggestions.iter().try_for_each(|difference| out.emit(difference))?;
-            unresolved_paths
-                .iter()
-                .for_each(|path| cli::warn(format!("no private network of that size is free for {path}")));
+            for difference in &suggestions {
+                out.emit(difference)?;
+            }
+            for path in &unresolved_paths {
+                cli::warn(format!("no private network of that size is free for {path}"));
+            }
             Ok(Answer::from(unresolved_paths.is_empty()))
         }
     }

@@ -36,15 +36,21 @@ pub(crate) fn findings(plan: &NetworkPlan, allow_pods_services: bool) -> Vec<Fin
 
 fn overlap_finding(plan: &NetworkPlan, network: &Network, other_network: &Network) -> Finding {
     let reason = format!("it overlaps {} {}", other_network.path, other_network.cidr);
-    let fix = (network.is_cluster_internal() || other_network.is_cluster_internal())
-        .then(|| "`net-plan suggest` names a free network".to_owned());
+    let fix = if network.is_cluster_internal() || other_network.is_cluster_internal() {
+        Some("`net-plan suggest` names a free network".to_owned())
+    } else {
+        None
+    };
     let cidr_text = network.cidr.to_string();
     if network.is_cluster_internal() || other_network.is_cluster_internal() {
         return Finding { fix, ..plan.fail(&network.path, "overlap", cidr_text, reason) };
     }
     // BMCs on the node network work, so this only warns: an attacker in a pod could reach them.
-    let reference = (network.kind == NetworkKind::Bmcs)
-        .then(|| "NSA, CISA: Harden Baseboard Management Controllers".to_owned());
+    let reference = if network.kind == NetworkKind::Bmcs {
+        Some("NSA, CISA: Harden Baseboard Management Controllers".to_owned())
+    } else {
+        None
+    };
     Finding { reference, ..plan.warn(&network.path, "overlap", cidr_text, reason) }
 }
 

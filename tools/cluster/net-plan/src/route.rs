@@ -54,10 +54,13 @@ impl Route {
             Err(_) => self.dst.parse().ok()?,
         };
         // Every host has fe80::/64 and ff00::/8, and a /1 route is half of a default route.
-        (cidr.prefix() > 1
-            && cidr.address().to_string() != "fe80::"
-            && cidr.address().to_string() != "ff00::")
-            .then_some(cidr)
+        if cidr.prefix() <= 1
+            || cidr.address().to_string() == "fe80::"
+            || cidr.address().to_string() == "ff00::"
+        {
+            return None;
+        }
+        Some(cidr)
     }
 }
 

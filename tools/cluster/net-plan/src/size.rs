@@ -13,9 +13,13 @@ pub(crate) fn sizes(plan: &NetworkPlan) -> Vec<NetworkSize> {
 fn network_size(plan: &NetworkPlan, network: &Network) -> NetworkSize {
     let cidr = &network.cidr;
     let is_pod_network = network.kind == NetworkKind::Pods;
-    let block_count =
-        block_size(plan, cidr.family()).filter(|_| is_pod_network).map(|size| cidr.subnet_count(size));
-    let node_range_count = is_pod_network.then(|| cidr.subnet_count(node_mask(plan, cidr.family())));
+    let block_count = if is_pod_network {
+        block_size(plan, cidr.family()).map(|size| cidr.subnet_count(size))
+    } else {
+        None
+    };
+    let node_range_count =
+        if is_pod_network { Some(cidr.subnet_count(node_mask(plan, cidr.family()))) } else { None };
     // Both the controller manager and Calico allocate ranges per node, so the smaller count is the limit.
     let max_nodes = node_range_count.map(|node_range_count| {
         block_count.map_or(node_range_count, |block_count| node_range_count.min(block_count))
@@ -30,7 +34,7 @@ fn network_size(plan: &NetworkPlan, network: &Network) -> NetworkSize {
         pods_per_node: max_nodes
             .and_then(|max_nodes| cidr.address_count().checked_div(max_nodes))
             .and_then(record_count),
-        pod_mtu_bytes: is_pod_network.then(|| pod_mtu(plan)),
+        pod_mtu_bytes: if is_pod_network { Some(pod_mtu(plan)) } else { None },
     }
 }
 

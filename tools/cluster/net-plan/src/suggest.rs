@@ -17,7 +17,8 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
     );
     occupied_cidrs.extend(routes.iter().filter_map(Route::external_destination));
     occupied_cidrs.extend(values::cidr::reserved_ranges().map(|range| range.cidr));
-    let (mut replacements, mut unresolved_paths) = (Vec::new(), Vec::new());
+    let mut replacements = Vec::new();
+    let mut unresolved_paths = Vec::new();
     for network in internal_networks {
         let is_free = |cidr: &Cidr| occupied_cidrs.iter().all(|other| !other.overlaps(cidr));
         let chosen_cidr =
@@ -27,7 +28,8 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
             Some(cidr) => {
                 occupied_cidrs.push(cidr);
                 if cidr != network.cidr {
-                    let (before, after) = (Some(network.cidr.to_string()), Some(cidr.to_string()));
+                    let before = Some(network.cidr.to_string());
+                    let after = Some(cidr.to_string());
                     replacements.push(Difference { path: network.path.clone(), before, after });
                 }
             }

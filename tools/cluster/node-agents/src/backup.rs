@@ -14,7 +14,10 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     // The flow takes a backup whenever this document changes, so it has little else.
     let mut platform = platform::Platform { monitoring: None, logging: None, ..setting.platform.clone() };
     let offsite = platform.cluster.backup.offsite.as_mut();
-    let Some(offsite) = offsite.filter(|_| setting.host.has_role(Role::ControlPlane)) else {
+    if !setting.host.has_role(Role::ControlPlane) {
+        return Ok(section);
+    }
+    let Some(offsite) = offsite else {
         return Ok(section);
     };
     section.add_source(BACKUP_RECIPIENTS, setting.sources)?;
@@ -22,9 +25,13 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     offsite.node_logins.clear();
     platform.logins.retain(|name, _| name == "backup" && offsite.url.starts_with("s3://"));
     for login in platform.logins.values_mut() {
-        login.password =
-            section.add_source(BACKUP_SECRET, setting.sources)?.then(|| format!("file:{BACKUP_SECRET}"));
-        login.ca_file = section.add_source(BACKUP_CA, setting.sources)?.then(|| BACKUP_CA.to_owned());
+        login.password = if section.add_source(BACKUP_SECRET, setting.sources)? {
+            Some(format!("file:{BACKUP_SECRET}"))
+        } else {
+            None
+        };
+        login.ca_file =
+            if section.add_source(BACKUP_CA, setting.sources)? { Some(BACKUP_CA.to_owned()) } else { None };
     }
     section.add_document(DOCUMENT, &platform)?;
     let proxy = proxy_environment(&platform);

@@ -42,7 +42,8 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
         let (variables, ship) = ship_command(setting, has_ca, source);
         let state = format!("--state={STATE_DIR}/{source}");
-        let (program, into) = (setting.tool(command), format!("{filters}{ship}"));
+        let program = setting.tool(command);
+        let into = format!("{filters}{ship}");
         let metrics = format!("--metrics={STATE_DIR}/{source}.prom");
         let limit = logging.max_spool_bytes.as_ref().map(|size| format!("--max-spool-bytes={size}"));
         let mut words = vec![program.as_str(), "-q", &state, &metrics, "--roll-age=2s"];
@@ -83,7 +84,9 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         );
         units.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
     }
-    if let Some(path) = platform.shipped_audit_log().filter(|_| host.has_role(Role::ControlPlane)) {
+    if let Some(path) = platform.shipped_audit_log()
+        && host.has_role(Role::ControlPlane)
+    {
         let filters = format!("log-parse -q --checkpoint {STATE_DIR}/parsed-audit{} | ", masks.shell_options);
         let settings = shipper("audit", "log-tail", &filters, &["--host", &host.name, path]);
         section.add(AUDIT_SERVICE, service("Ship the audit log", &(masks.variables + &settings)));

@@ -237,7 +237,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let answer = plan_apply::plan(&target.tree, &target.entries, out)?;
             let steps =
                 systemd::plan(&options.units(), |path| target.has_file(path), &target.changed_paths()?)?;
-            steps.iter().try_for_each(|step| out.emit(&step.change(target.tree.target())))?;
+            for step in &steps {
+                out.emit(&step.change(target.tree.target()))?;
+            }
             Ok(if steps.is_empty() { answer } else { Answer::No })
         }
         Command::Apply { options, keep } => {
@@ -263,7 +265,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn check(options: &TargetArgs, out: &mut Out) -> cli::Result {
     let target = options.load()?;
-    let (host, changed_paths) = (target.tree.target(), target.changed_paths()?);
+    let host = target.tree.target();
+    let changed_paths = target.changed_paths()?;
     let files = FILE_RULE.pass_if(host, changed_paths.is_empty());
     let files = if changed_paths.is_empty() { files } else { files.with_current(changed_paths.join(", ")) };
     let steps = systemd::plan(&options.units(), |path| target.has_file(path), &[])?;

@@ -56,8 +56,13 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let Setting { platform, host, sources, root, .. } = setting;
     let installed = root.join("etc/bareplane/agents").read_dir().into_iter().flatten().flatten();
     let installed = installed.map(|entry| format!("/etc/bareplane/agents/{}", entry.file_name().display()));
-    installed.filter(|path| path.starts_with(OWN_BMC_PREFIX)).for_each(|path| section.add_path(&path));
-    let Some(zabbix) = platform.endpoints.zabbix.as_ref().filter(|_| platform.monitoring.is_some()) else {
+    for path in installed.filter(|path| path.starts_with(OWN_BMC_PREFIX)) {
+        section.add_path(&path);
+    }
+    if platform.monitoring.is_none() {
+        return Ok(section);
+    }
+    let Some(zabbix) = platform.endpoints.zabbix.as_ref() else {
         return Ok(section);
     };
     section.add_source(PSK, sources)?;
@@ -75,8 +80,10 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     ]
     .map(str::to_owned);
     section.add_source(URLS_CA, sources)?;
-    for path in NOTIFY_FILES.iter().filter(|_| host.has_role(Role::ControlPlane)) {
-        section.add_source(path, sources)?;
+    if host.has_role(Role::ControlPlane) {
+        for path in &NOTIFY_FILES {
+            section.add_source(path, sources)?;
+        }
     }
     let monitor = [
         &setting.tool("bareplane"),
@@ -140,7 +147,8 @@ fn agent_config(platform: &Platform, host: &Host, server: &str) -> cli::Result<S
 /// Gives the poller the own password and CA of a host's BMC, and points the record to them. If the operator's machine
 /// cannot read one, the poller keeps its copy, or else looks where the document says.
 fn provide_own_login(section: &mut Section, setting: &Setting, mut host: HostEntry) -> Option<HostEntry> {
-    let (bmc, [secret_path, ca_path]) = (host.bmc.as_mut()?, own_bmc_paths(&host.name));
+    let bmc = host.bmc.as_mut()?;
+    let [secret_path, ca_path] = own_bmc_paths(&host.name);
     for (reference, scheme, path) in
         [(&mut bmc.password, "file:", secret_path), (&mut bmc.ca_file, "", ca_path)]
     {

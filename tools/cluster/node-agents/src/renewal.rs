@@ -14,7 +14,10 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&[DOCUMENT, SERVICE, TIMER, BOOT_DROP_IN]);
     let Setting { platform, host, .. } = setting;
     let is_node = host.has_role(Role::ControlPlane) || host.has_role(Role::Worker);
-    let Some(renewal) = platform.cluster.certificate_renewal.as_ref().filter(|_| is_node) else {
+    if !is_node {
+        return Ok(section);
+    }
+    let Some(renewal) = platform.cluster.certificate_renewal.as_ref() else {
         return Ok(section);
     };
     section.add_hosts(DOCUMENT, platform)?;

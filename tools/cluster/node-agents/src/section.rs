@@ -94,7 +94,8 @@ impl Section {
 
     /// Adds the document for a timer's command, without the sections whose free text may hold a secret.
     pub(crate) fn add_document(&mut self, path: &str, platform: &Platform) -> cli::Result<()> {
-        let (maintenance, packages) = (Maintenance::default(), Packages::default());
+        let maintenance = Maintenance::default();
+        let packages = Packages::default();
         let document = Platform { maintenance, packages, image_updates: None, ..platform.without_addons() };
         self.add(path, serde_json::to_string_pretty(&document).invalid("printing the document")? + "\n");
         Ok(())

@@ -68,7 +68,7 @@ impl<'a> Sources<'a> {
                 monitoring.ca_file.as_ref().map(|path| Origin::Ca(path.into())),
             ));
             if let Some(notify) = &monitoring.notify {
-                let login = platform.logins.get("mail").filter(|_| notify.mail.is_some());
+                let login = if notify.mail.is_some() { platform.logins.get("mail") } else { None };
                 let lacks_server = notify.mail.as_ref().is_some_and(|mail| mail.server.is_none());
                 // The certificate of our own server has signed no other.
                 let site_login =
@@ -103,7 +103,7 @@ impl<'a> Sources<'a> {
             ]);
         }
         if let Some(offsite) = platform.offsite() {
-            let login = platform.logins.get("backup").filter(|_| offsite.url.starts_with("s3://"));
+            let login = if offsite.url.starts_with("s3://") { platform.logins.get("backup") } else { None };
             let recipients = || Some(Origin::Recipients(offsite.recipients_file.clone().into()));
             origins.extend([
                 (Kind::Backup, BACKUP_SECRET, secret(login)),

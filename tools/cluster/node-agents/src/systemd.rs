@@ -130,9 +130,27 @@ fn decide(unit: &Unit, state: &str, is_wanted: bool, is_stale: bool) -> Option<A
     let is_stopped = ["inactive", "failed"].contains(&state);
     match (is_wanted, unit.is_packaged) {
         (true, _) if is_stopped => Some(Action::Create),
-        (true, _) => (is_stale || state != "active").then_some(Action::Update),
-        (false, true) => (is_stale && !is_stopped).then_some(Action::Update),
-        (false, false) => (!is_stopped).then_some(Action::Delete),
+        (true, _) => {
+            if is_stale || state != "active" {
+                Some(Action::Update)
+            } else {
+                None
+            }
+        }
+        (false, true) => {
+            if is_stale && !is_stopped {
+                Some(Action::Update)
+            } else {
+                None
+            }
+        }
+        (false, false) => {
+            if is_stopped {
+                None
+            } else {
+                Some(Action::Delete)
+            }
+        }
     }
 }
 
@@ -144,7 +162,8 @@ pub(crate) fn plan(
 ) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     for &unit in units {
-        let (state, is_stale) = (unit.state()?, unit.reads_any(changed_paths) || unit.marker().exists());
+        let state = unit.state()?;
+        let is_stale = unit.reads_any(changed_paths) || unit.marker().exists();
         steps.extend(decide(unit, &state, has_file(unit.files[0]), is_stale).map(|action| Step {
             unit,
             action,

@@ -326,7 +326,9 @@ impl PrepArgs {
             let mut reboot =
                 node::check(Area::Reboot, &machine, &requirements).context("looking at the machine")?;
             reboot.findings.retain(|item| item.finding.status != Status::Pass);
-            reboot.findings.iter_mut().for_each(|item| item.finding.status = Status::Warn);
+            for item in &mut reboot.findings {
+                item.finding.status = Status::Warn;
+            }
             inspection.report.append(reboot);
         }
         if self.includes_packages() {

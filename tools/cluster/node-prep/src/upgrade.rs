@@ -68,7 +68,9 @@ impl Transaction {
     }
 
     pub(crate) fn plan(&self, host: &str, out: &mut Out) -> cli::Result {
-        self.pending.iter().try_for_each(|package| out.emit(&change(package, host)))?;
+        for package in &self.pending {
+            out.emit(&change(package, host))?;
+        }
         Ok(Answer::from(self.pending.is_empty()))
     }
 

@@ -219,7 +219,8 @@ pub(crate) fn undo(
         return Ok(Answer::Yes);
     }
     // If the removal of the member was started, only etcd knows whether it took effect.
-    if let Some(member) = journal.member.as_ref().filter(|_| journal.has_started(Step::EtcdMember))
+    if journal.has_started(Step::EtcdMember)
+        && let Some(member) = &journal.member
         && client.fetch_etcd_state(deadline)?.members.find_by_id(member.numeric_id()).is_none()
     {
         return report_refusal(&cannot_undo(&journal.node), "undo", &mut steps);
@@ -439,7 +440,9 @@ impl StepRunner<'_> {
                     self.emit_change(format!("pod/{name}"), Action::Delete)?;
                 }
             }
-            if let Some(blocker) = round.blocker.as_ref().filter(|_| round.blocker != last_round.blocker) {
+            if round.blocker != last_round.blocker
+                && let Some(blocker) = &round.blocker
+            {
                 cli::verbose(format!("{context}: {blocker}"));
             }
             last_round = Round { blocker: round.blocker.or(last_round.blocker), ..round };
@@ -496,7 +499,8 @@ impl StepRunner<'_> {
 
     /// The taint has an effect only while the node exists.
     fn detach_volumes(&mut self, node: &Node) -> cli::Result<()> {
-        let (api, name) = (&self.client.api, &node.metadata.name);
+        let api = &self.client.api;
+        let name = &node.metadata.name;
         let context = format!("detaching the volumes of {name}");
         if !volumes::has_attachments(api, name, self.request_deadline()).context(&context)? {
             return Ok(());

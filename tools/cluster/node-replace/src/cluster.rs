@@ -147,7 +147,9 @@ impl<'a> ClusterClient<'a> {
 
     pub(crate) fn fetch_etcd_state(&self, deadline: Instant) -> cli::Result<EtcdState> {
         // An unusable endpoint is an error of the arguments.
-        self.etcd_urls.iter().try_for_each(|url| self.etcd_client(url).map(drop))?;
+        for url in &self.etcd_urls {
+            self.etcd_client(url).map(drop)?;
+        }
         survey::fetch_state(&self.etcd_urls, &self.tls, deadline).context("asking for the members of etcd")
     }
 }

@@ -95,7 +95,9 @@ impl Journal {
 
     /// Marks a completed step as unfinished, so that it runs again.
     pub(crate) fn reopen(&mut self, step: Step) {
-        self.steps.iter_mut().filter(|entry| entry.step == step).for_each(|entry| entry.ended = false);
+        for entry in self.steps.iter_mut().filter(|entry| entry.step == step) {
+            entry.ended = false;
+        }
     }
 
     fn record_step(&mut self, step: Step, ended: bool) {

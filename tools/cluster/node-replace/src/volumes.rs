@@ -93,8 +93,9 @@ pub(crate) fn set_out_of_service(api: &Client, node: &Node, is_set: bool, deadli
     let current: Value = api.get(&path, deadline)?;
     let mut taints = current["spec"]["taints"].as_array().cloned().unwrap_or_default();
     taints.retain(|taint| taint["key"] != OUT_OF_SERVICE);
-    taints
-        .extend(is_set.then(|| json!({"key": OUT_OF_SERVICE, "value": TAINT_VALUE, "effect": "NoExecute"})));
+    if is_set {
+        taints.push(json!({"key": OUT_OF_SERVICE, "value": TAINT_VALUE, "effect": "NoExecute"}));
+    }
     let metadata =
         json!({"uid": node.metadata.uid, "resourceVersion": current["metadata"]["resourceVersion"]});
     api.patch::<Node>(&path, &json!({"metadata": metadata, "spec": {"taints": taints}}), deadline).map(drop)

@@ -119,7 +119,8 @@ pub(crate) fn findings(objects: &Objects, turns: &Turns) -> Vec<NodeFinding> {
 
 /// Refuses if a finding fails.
 pub(crate) fn check(findings: &[NodeFinding]) -> Result {
-    let failing = group_by(findings, |(_, finding)| finding.is_failing().then_some(&finding.why));
+    let failing =
+        group_by(findings, |(_, finding)| if finding.is_failing() { Some(&finding.why) } else { None });
     let Some((_, first)) = failing.values().next().map(|group| group[0]) else { return Ok(()) };
     let reasons = failing.iter().map(|(why, group)| {
         let named = group.iter().take(MAX_NAMED_TARGETS);
@@ -230,7 +231,11 @@ impl Forecast<'_> {
         let pinned = evicted.iter().filter(is_covered).filter(|pod| is_ready(pod));
         let pinned_count = pinned.filter(|pod| !self.can_move(pod, &[&pod.spec.node_name])).count();
         if max_disruptions >= pinned_count.max(1) {
-            return budget.is_exhausted().then(|| EXHAUSTED_BUDGET.finding(&names[0], Status::Warn));
+            return if budget.is_exhausted() {
+                Some(EXHAUSTED_BUDGET.finding(&names[0], Status::Warn))
+            } else {
+                None
+            };
         }
         // An operator may lift its budget when it sees the cordon, or move a label such as that of the primary.
         let is_operated = budget.metadata.controller().is_some()
@@ -280,7 +285,11 @@ fn slow_termination(pod: &Pod, policy: &DrainPolicy) -> Option<String> {
         return Some(format!("terminating, with the finalizers {}", pod.metadata.finalizers.join(", ")));
     }
     let seconds = policy.grace_period_secs.map(i64::from).or(pod.spec.termination_grace_period_seconds)?;
-    (seconds.unsigned_abs() > policy.timeout.as_secs()).then(|| format!("a grace period of {seconds} s"))
+    if seconds.unsigned_abs() > policy.timeout.as_secs() {
+        Some(format!("a grace period of {seconds} s"))
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]

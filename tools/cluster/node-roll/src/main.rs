@@ -392,8 +392,11 @@ fn execute(
     }
     let cluster = Cluster::new(platform, transport);
     let programs = Programs::new(&cluster, &operation, &entries);
-    selected.iter().try_for_each(|host| programs.check_placeholders(&host.name))?;
-    let (reporter, holder) = (Reporter::new(sink), holder_name());
+    for host in selected.iter() {
+        programs.check_placeholders(&host.name)?;
+    }
+    let reporter = Reporter::new(sink);
+    let holder = holder_name();
     let roll = Roll {
         cluster: &cluster,
         operation: &operation,
@@ -437,7 +440,8 @@ impl RollArgs {
 
     /// Combines the options with the document's `maintenance`. Options win.
     fn operation(&self, platform: &Platform, text: &str) -> cli::Result<Operation> {
-        let (settings, drain) = (&platform.maintenance, &platform.maintenance.drain);
+        let settings = &platform.maintenance;
+        let drain = &platform.maintenance.drain;
         let documented = settings.max_unavailable.as_deref().unwrap_or("1").parse::<CountOrPercent>();
         let max_unavailable = self.max_unavailable.map_or(documented, Ok);
         let max_unavailable =
@@ -476,13 +480,17 @@ impl RollArgs {
             stdin,
             commands_dir: self.connection.commands_dir(platform).to_owned(),
             document_dir: self.document_dir().to_owned(),
-            drain: self.drain.then(|| DrainPolicy {
-                force: self.force || drain.force,
-                keeps_empty_dirs: !drain.delete_emptydir_data,
-                pod_selector: drain.pod_selector.clone(),
-                grace_period_secs: drain.grace_period_s,
-                timeout: timeout(self.drain_timeout, drain.timeout_s),
-            }),
+            drain: if self.drain {
+                Some(DrainPolicy {
+                    force: self.force || drain.force,
+                    keeps_empty_dirs: !drain.delete_emptydir_data,
+                    pod_selector: drain.pod_selector.clone(),
+                    grace_period_secs: drain.grace_period_s,
+                    timeout: timeout(self.drain_timeout, drain.timeout_s),
+                })
+            } else {
+                None
+            },
             reboot: match &self.reboot_check {
                 Some(line) => Reboot::If(line.clone()),
                 None if self.reboot => Reboot::Always,

@@ -28,11 +28,10 @@ impl<'a> Programs<'a> {
     pub(crate) fn check_placeholders(&self, host: &str) -> Result {
         self.step_args(host)?;
         let reboot_check = if let Reboot::If(line) = &self.operation.reboot { Some(line) } else { None };
-        self.operation
-            .check
-            .iter()
-            .chain(reboot_check)
-            .try_for_each(|line| self.shell_args(host, line).map(drop))
+        for line in self.operation.check.iter().chain(reboot_check) {
+            self.shell_args(host, line).map(drop)?;
+        }
+        Ok(())
     }
 
     fn entry(&self, host: &str) -> Result<&HostEntry> {

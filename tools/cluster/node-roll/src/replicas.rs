@@ -54,7 +54,8 @@ fn combine<'a>(
     cluster: &Cluster,
     replies: impl Iterator<Item = (&'a str, Result<Stored>)>,
 ) -> Result<Reading> {
-    let (mut copies, mut absent) = (Vec::new(), Vec::new());
+    let mut copies = Vec::new();
+    let mut absent = Vec::new();
     for (name, reply) in replies {
         match reply {
             Ok(stored) => copies.push(stored),

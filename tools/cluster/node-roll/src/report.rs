@@ -84,7 +84,9 @@ impl<'a> Reporter<'a> {
                 None => cli::warn(format!("{host}: {line}")),
             }
         }
-        outcome.stderr.lines().for_each(|line| cli::warn(format!("{host}: {line}")));
+        for line in outcome.stderr.lines() {
+            cli::warn(format!("{host}: {line}"));
+        }
         Ok(())
     }
 }

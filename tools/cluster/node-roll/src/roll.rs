@@ -158,9 +158,11 @@ impl<'a> Roll<'a> {
             holder: reading.holder.clone(),
             done: journal.map_or_default(|journal| journal.done.clone()),
             out_of_service: journal.map_or_default(Journal::out_of_service),
-            error: journal
-                .filter(|_| state == RollState::Unfinished)
-                .and_then(|journal| journal.error.clone()),
+            error: if state == RollState::Unfinished {
+                journal.and_then(|journal| journal.error.clone())
+            } else {
+                None
+            },
         };
         self.reporter.emit(None, &status)?;
         Ok(Answer::from(matches!(state, RollState::None | RollState::Finished)))
@@ -337,7 +339,9 @@ impl<'a> Roll<'a> {
             let view = view.take().unwrap_or_else(|| self.cluster.view(""));
             let batches = self.batches(hosts, &view);
             self.guard_for(&view).check_cluster(None)?;
-            batches.iter().try_for_each(|batch| self.guard_for(&view).check_batch(batch))?;
+            for batch in batches.iter() {
+                self.guard_for(&view).check_batch(batch)?;
+            }
             Ok((batches, view))
         })?;
         let registered: Vec<Node> =
@@ -415,7 +419,8 @@ impl<'a> Roll<'a> {
 
     /// Returns the steps that take the host out of service and work on it.
     fn planned_steps(&self, host: &Host, view: &View) -> Vec<String> {
-        let (operation, name) = (self.operation, host.name.as_str());
+        let operation = self.operation;
+        let name = host.name.as_str();
         let is_balanced = view.reachable_balancers().any(|(_, balancer)| {
             balancer.servers_of(name).any(|(backend, _)| balancer.serves_without(backend, &[name]))
         });
@@ -462,7 +467,9 @@ fn skip_dead_worker<'a>(host: &'a Host, result: Result, unreachable: &mut Vec<&'
 fn first_failure(results: Vec<Result>) -> Result {
     let mut failures = results.into_iter().filter_map(Result::err);
     let first = failures.next();
-    failures.for_each(|failure| cli::warn(failure.message));
+    for failure in failures {
+        cli::warn(failure.message);
+    }
     first.map_or(Ok(()), Err)
 }
 

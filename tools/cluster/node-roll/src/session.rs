@@ -48,7 +48,8 @@ impl Transport for Sessions<'_> {
             return Err(Failure::new(Kind::Invalid, "invalid", "not a host of the platform document"));
         };
         let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
-        let open_session = slot.take().and_then(|mut session| session.is_open().then_some(session));
+        let open_session =
+            slot.take().and_then(|mut session| if session.is_open() { Some(session) } else { None });
         let mut session =
             open_session.map_or_else(|| Session::open(self.options, self.commands_dir, entry), Ok)?;
         let reply = session.call(request)?;

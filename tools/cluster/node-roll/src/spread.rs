@@ -39,7 +39,8 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
             has_evicted_all = false;
             continue;
         }
-        let (target, path) = (pod.spec.node_name.clone(), Some(pod.path()));
+        let target = pod.spec.node_name.clone();
+        let path = Some(pod.path());
         out.emit(&Change {
             target,
             path,

@@ -23,14 +23,19 @@ impl WorkloadId {
         // A claim owns the pod that mounts it for a backup.
         let is_task = |kind: &str| ["Job", "PersistentVolumeClaim"].contains(&kind);
         let owner = pod.metadata.controller().filter(|owner| !is_task(&owner.kind))?;
-        let hash = pod.metadata.labels.get("pod-template-hash").filter(|_| owner.kind == "ReplicaSet");
+        let hash =
+            if owner.kind == "ReplicaSet" { pod.metadata.labels.get("pod-template-hash") } else { None };
         let deployment = hash.and_then(|hash| owner.name.strip_suffix(hash.as_str())?.strip_suffix('-'));
         // A daemon set's pod that failed at a shutdown stands for its successor, until the controller replaces it.
-        (!pod.is_mirror() && (!pod.is_finished() || pod.is_daemon_set_pod())).then(|| Self {
-            namespace: pod.metadata.namespace.clone(),
-            kind: deployment.map_or(owner.kind.as_str(), |_| "Deployment").to_owned(),
-            name: deployment.unwrap_or(&owner.name).to_owned(),
-        })
+        if !pod.is_mirror() && (!pod.is_finished() || pod.is_daemon_set_pod()) {
+            Some(Self {
+                namespace: pod.metadata.namespace.clone(),
+                kind: deployment.map_or(owner.kind.as_str(), |_| "Deployment").to_owned(),
+                name: deployment.unwrap_or(&owner.name).to_owned(),
+            })
+        } else {
+            None
+        }
     }
 
     pub(crate) fn is_daemon_set(&self) -> bool {
@@ -164,7 +169,8 @@ impl Workload {
 
     /// Returns the number of ready replicas that may be evicted now. Half of them stay, unless there is only one.
     pub(crate) fn allowed_evictions(&self, baseline: &Baseline) -> usize {
-        let (ready, expected) = (self.count(ReplicaState::Ready), self.expected(baseline));
+        let ready = self.count(ReplicaState::Ready);
+        let expected = self.expected(baseline);
         if expected <= 1 || self.has_nowhere_to_go(baseline) {
             return ready;
         }

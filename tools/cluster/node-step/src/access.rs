@@ -86,7 +86,7 @@ impl Binding {
         let [subject] = self.subjects.as_deref()? else { return None };
         let is_ours = subject.kind == "User"
             && self.metadata.name == format!("bareplane:{}:{}", subject.name, self.role_ref.name);
-        is_ours.then_some(&subject.name)
+        if is_ours { Some(&subject.name) } else { None }
     }
 
     /// Returns a line for each user or group that it binds, except Kubernetes' own.
@@ -152,12 +152,15 @@ pub(crate) fn record(step: &Step, user: &str, groups: &[String], validity: Durat
 
 /// Returns the roles of all users and groups but Kubernetes' own.
 fn survey(step: &Step) -> cli::Result<Vec<Access>> {
-    let (issued, mut list) = (kubeconfigs(step)?.0, Vec::new());
+    let issued = kubeconfigs(step)?.0;
+    let mut list = Vec::new();
     for binding in bindings(step)? {
         for Named { name, kind, .. } in binding.subjects().filter(|subject| subject.is_person()) {
-            let (is_user, role, binding) =
-                (kind == "User", Some(binding.role_ref.name.clone()), Some(binding.path()));
-            let (user, group) = (is_user.then(|| name.clone()), (!is_user).then(|| name.clone()));
+            let is_user = kind == "User";
+            let role = Some(binding.role_ref.name.clone());
+            let binding = Some(binding.path());
+            let user = if is_user { Some(name.clone()) } else { None };
+            let group = if is_user { None } else { Some(name.clone()) };
             let access = Access { user, group, role, binding, expires_at: None };
             let holds = |issued: &&Issued| {
                 if is_user { issued.user == *name } else { issued.groups.split(',').any(|it| it == name) }
@@ -169,7 +172,9 @@ fn survey(step: &Step) -> cli::Result<Vec<Access>> {
                 expires_at: Some(it.expires_at.clone()),
                 ..access.clone()
             }));
-            list.extend((list.len() == count).then_some(access));
+            if list.len() == count {
+                list.push(access);
+            }
         }
     }
     let has_no_role =
@@ -189,7 +194,10 @@ fn survey(step: &Step) -> cli::Result<Vec<Access>> {
 }
 
 pub(crate) fn list(step: &mut Step) -> Result {
-    survey(step)?.iter().try_for_each(|access| Ok(step.out.emit(access)?))
+    for access in &survey(step)? {
+        step.out.emit(access)?;
+    }
+    Ok(())
 }
 
 /// Warns of each role that a new kubeconfig of this user has beside that of the binding `own`.

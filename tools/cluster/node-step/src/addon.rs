@@ -63,11 +63,15 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     if args.operation == Operation::Leftovers {
         return report_leftovers(step, &args.name);
     }
-    let lock = step.is_apply().then(|| {
-        Retry::new(Duration::from_secs(1), Duration::from_secs(2))
-            .timeout(Duration::from_mins(1))
-            .run(|| Lock::acquire(format!("{RUN_DIR}/addons.lock").as_ref()))
-    });
+    let lock = if step.is_apply() {
+        Some(
+            Retry::new(Duration::from_secs(1), Duration::from_secs(2))
+                .timeout(Duration::from_mins(1))
+                .run(|| Lock::acquire(format!("{RUN_DIR}/addons.lock").as_ref())),
+        )
+    } else {
+        None
+    };
     let _lock = lock.transpose().context("waiting for another run that installs add-ons")?;
     let files = format!("{}/addons", step.dir);
     // A copy, since its context gets the namespace.
@@ -360,7 +364,9 @@ impl Addon<'_, '_> {
         self.record("", &(before | &now), None)?;
 
         let deadline = Instant::now() + self.timeout();
-        objects.iter().try_for_each(|object| self.wait_until_ready(object, deadline))?;
+        for object in &objects {
+            self.wait_until_ready(object, deadline)?;
+        }
 
         let deletion = self.leaving(&(before - &now), &self.args.delete_data)?;
         deletion.release(self.step, self.name)?;
@@ -371,7 +377,9 @@ impl Addon<'_, '_> {
 
     fn wait_until_ready(&self, object: &Object, deadline: Instant) -> Result {
         let Some(wait) = object.readiness() else { return Ok(()) };
-        let (kind, namespace, name) = (object.resource(), object.namespace(), &object.metadata.name);
+        let kind = object.resource();
+        let namespace = object.namespace();
+        let name = &object.metadata.name;
         let timeout =
             format!("--timeout={}s", deadline.saturating_duration_since(Instant::now()).as_secs().max(1));
         let output = self.step.run(
@@ -406,7 +414,8 @@ impl Addon<'_, '_> {
         if has_objects(&definitions) {
             self.apply("-", &definitions, true)?;
         }
-        let (values, timeout) = (self.file("values"), format!("--timeout={seconds}s"));
+        let values = self.file("values");
+        let timeout = format!("--timeout={seconds}s");
         let mut words = vec![
             "helm",
             "upgrade",

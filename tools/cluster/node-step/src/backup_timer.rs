@@ -79,7 +79,9 @@ fn quote(word: &str) -> String {
 
 /// A backup that was missed starts with the next boot, before etcd answers. So it is tried for some minutes.
 fn service_unit(Settings { bin, dir, keep, .. }: &Settings) -> String {
-    let (mounts, program, dir) = (dir.replace('%', "%%"), quote(&format!("{bin}/etcd-check")), quote(dir));
+    let mounts = dir.replace('%', "%%");
+    let program = quote(&format!("{bin}/etcd-check"));
+    let dir = quote(dir);
     format!(
         r#"{HEADER}
 [Unit]

@@ -85,8 +85,8 @@ pub(crate) fn drop_pending_revisions(step: &Step, name: &str, namespace: &str) -
 pub(crate) fn uninstall(step: &Step, name: &str, namespace: &str, seconds: u32, keeps_data: bool) -> Result {
     let timeout = format!("--timeout={seconds}s");
     if keeps_data {
-        let (directory, archive) =
-            (format!("{}/addons/empty", step.dir), format!("{}/addons/empty.chart.tgz", step.dir));
+        let directory = format!("{}/addons/empty", step.dir);
+        let archive = format!("{}/addons/empty.chart.tgz", step.dir);
         let description = "apiVersion: v2\nname: empty\nversion: 0.0.0\n";
         let write = || {
             fs::create_dir_all(&directory)

@@ -106,7 +106,7 @@ fn words(text: &str) -> Vec<&str> {
 /// Returns the one zone that a server block serves on port 53; an empty name for the root.
 fn zone_of(block: &str) -> Option<&str> {
     let [key, "{"] = words(block)[..] else { return None };
-    Some(key.strip_suffix(":53").unwrap_or(key).trim_end_matches('.'))
+    Some(key.trim_suffix(":53").trim_end_matches('.'))
 }
 
 #[cfg(test)]

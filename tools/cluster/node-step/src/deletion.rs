@@ -96,20 +96,27 @@ impl Deletion {
 
     /// Makes `helm upgrade` spare the objects that stay.
     pub(crate) fn protect_from_helm(&self, step: &Step) -> Result {
-        self.kept
-            .union(&self.moved)
-            .try_for_each(|line| annotate(step, line, &["helm.sh/resource-policy=keep"]))
+        for line in self.kept.union(&self.moved) {
+            annotate(step, line, &["helm.sh/resource-policy=keep"])?;
+        }
+        Ok(())
     }
 
     /// Lets the chart that gets a moved object delete it one day.
     pub(crate) fn end_protection(&self, step: &Step) -> Result {
-        self.moved.iter().try_for_each(|line| annotate(step, line, &["helm.sh/resource-policy-"]))
+        for line in &self.moved {
+            annotate(step, line, &["helm.sh/resource-policy-"])?;
+        }
+        Ok(())
     }
 
     /// Marks the objects that stay, before they leave the add-on's record.
     pub(crate) fn release(&self, step: &Step, addon: &str) -> Result {
         let annotation = format!("{RELEASED}={addon}");
-        self.kept.union(&self.unclaimed).try_for_each(|line| annotate(step, line, &[&annotation]))
+        for line in self.kept.union(&self.unclaimed) {
+            annotate(step, line, &[&annotation])?;
+        }
+        Ok(())
     }
 
     /// Deletes the objects that do not stay.

@@ -62,7 +62,8 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
         firewall.untracked_ports.clear();
         warn_of_small_table(step)?;
     }
-    let (before, after) = (read_file(RULES), firewall.as_ref().map_or_default(HostFirewall::script));
+    let before = read_file(RULES);
+    let after = firewall.as_ref().map_or_default(HostFirewall::script);
     let listing = step.read(&LIST).ok();
     if step.is_apply() {
         // A rollback does not reload rules that an administrator has unloaded, perhaps after a lockout.
@@ -178,7 +179,10 @@ fn parse_socket(line: &str) -> Option<(PortRange, &str)> {
     let address = address.split('%').next()?.trim_matches(['[', ']']).parse::<IpAddr>();
     let port = PortRange { is_udp: line.starts_with("udp"), ..PortRange::tcp(port.parse().ok()?) };
     let is_local = address.is_ok_and(|address| address.to_canonical().is_loopback());
-    (!is_local).then(|| (port, line.split('"').nth(1).unwrap_or("kernel")))
+    if is_local {
+        return None;
+    }
+    Some((port, line.split('"').nth(1).unwrap_or("kernel")))
 }
 
 #[cfg(test)]

@@ -47,7 +47,8 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     for host in args.names.iter().filter_map(|name| platform.host(name)) {
         let index =
             nodes.iter().position(|node| platform.matches_node_name(host, text(&node["metadata"]["name"])));
-        let (node, settings) = (index.map(|index| nodes.swap_remove(index)), platform.node_settings(host));
+        let node = index.map(|index| nodes.swap_remove(index));
+        let settings = platform.node_settings(host);
         let Some((_, diff)) = merge_patch(node.unwrap_or(&Value::Null), &settings) else { continue };
         let object = format!("node/{}", node.map_or(&*host.name, |node| text(&node["metadata"]["name"])));
         if step.mode == Mode::Check {
@@ -138,10 +139,11 @@ fn merge_patch(node: &Value, settings: &NodeSettings) -> Option<(Value, String)>
         labels: settings.labels.keys().cloned().collect(),
         taints: settings.taints.iter().map(|taint| taint_id(&taint.to_json())).collect(),
     };
-    let (mut labels, mut diff) = (Map::new(), String::new());
+    let mut labels = Map::new();
+    let mut diff = String::new();
     for key in before.labels.union(&after.labels) {
-        let (current, wanted) =
-            (metadata["labels"][key].as_str(), settings.labels.get(key).map(String::as_str));
+        let current = metadata["labels"][key].as_str();
+        let wanted = settings.labels.get(key).map(String::as_str);
         if current != wanted {
             labels.insert(key.clone(), wanted.into());
             diff.extend(current.map(|value| format!("-label {key}={value}\n")));
@@ -162,9 +164,12 @@ fn merge_patch(node: &Value, settings: &NodeSettings) -> Option<(Value, String)>
     if diff.is_empty() && before != after {
         diff = format!("+annotation {ANNOTATION}={}\n", json!(after));
     }
-    let annotation = (after != Owned::default()).then(|| json!(after).to_string());
+    let annotation = if after == Owned::default() { None } else { Some(json!(after).to_string()) };
     let metadata = json!({"resourceVersion": metadata["resourceVersion"], "labels": labels, "annotations": {ANNOTATION: annotation}});
-    (!diff.is_empty()).then(|| (json!({"metadata": metadata, "spec": {"taints": taints}}), diff))
+    if diff.is_empty() {
+        return None;
+    }
+    Some((json!({"metadata": metadata, "spec": {"taints": taints}}), diff))
 }
 
 #[cfg(test)]

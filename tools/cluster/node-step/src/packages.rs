@@ -173,9 +173,10 @@ pub(crate) fn install_kubernetes(step: &mut Step, versions: &Versions) -> Result
             &missing.iter().map(|name| manager.kubernetes(name, &version)).collect::<Vec<_>>(),
         )?;
     }
-    missing.iter().try_for_each(|name| {
-        step.report_change(&format!("/usr/bin/{name}"), Action::Create, Some(format!("+{name} {wanted}\n")))
-    })
+    for name in &missing {
+        step.report_change(&format!("/usr/bin/{name}"), Action::Create, Some(format!("+{name} {wanted}\n")))?;
+    }
+    Ok(())
 }
 
 pub(crate) fn install_programs(step: &mut Step, args: &Programs) -> Result {
@@ -185,13 +186,18 @@ pub(crate) fn install_programs(step: &mut Step, args: &Programs) -> Result {
         let (path, package) =
             program.split_once('=').map_or((program.as_str(), None), |it| (it.0, Some(it.1)));
         let name = path.rsplit('/').next().unwrap_or(path);
-        missing.extend((!step.has(name)).then(|| (path, Package::any_version(package.unwrap_or(name)))));
+        if !step.has(name) {
+            missing.push((path, Package::any_version(package.unwrap_or(name))));
+        }
     }
     let (paths, packages): (Vec<_>, Vec<_>) = missing.into_iter().unzip();
     if step.is_apply() && !packages.is_empty() {
         install(step, &refreshed_manager(step)?, &packages)?;
     }
-    paths.iter().try_for_each(|path| step.report_change(path, Action::Create, None))
+    for path in &paths {
+        step.report_change(path, Action::Create, None)?;
+    }
+    Ok(())
 }
 
 pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
@@ -259,9 +265,11 @@ pub(crate) fn install(step: &Step, manager: &PackageManager, packages: &[Package
         .and(manager.hold(&names.clone().filter(|name| held.contains(name)).collect::<Vec<_>>()))
         .context(CONTEXT)?;
     // Unlike apt's packages, dnf's start nothing at boot.
-    for name in names.filter(|_| !manager.is_apt()) {
-        if let unit @ ("containerd" | "kubelet") = name.trim_end_matches(".io") {
-            step.call(&["systemctl", "-q", "enable", unit])?;
+    if !manager.is_apt() {
+        for name in names {
+            if let unit @ ("containerd" | "kubelet") = name.trim_end_matches(".io") {
+                step.call(&["systemctl", "-q", "enable", unit])?;
+            }
         }
     }
     Ok(())

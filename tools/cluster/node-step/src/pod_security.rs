@@ -37,7 +37,10 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     for name in &wanted - &namespaces(step, &format!("{ENFORCE}=privileged"))? {
         set_exemption(step, &name, true)?;
     }
-    (&namespaces(step, MARKER)? - &wanted).iter().try_for_each(|name| set_exemption(step, name, false))
+    for name in &(&namespaces(step, MARKER)? - &wanted) {
+        set_exemption(step, name, false)?;
+    }
+    Ok(())
 }
 
 fn namespaces(step: &Step, selector: &str) -> cli::Result<BTreeSet<String>> {

@@ -14,12 +14,15 @@ pub(crate) fn diff(diff: &str) -> String {
 fn diff_line(line: &str) -> String {
     let content = line.trim_start_matches(['+', '-', ' ']);
     let is_key = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
-    let value = match content.split_once(':') {
-        _ if line.starts_with("+++ ") || line.starts_with("@@ ") => "",
-        Some((key, value)) if is_key(key) && (value.is_empty() || value.starts_with(' ')) => {
-            value.trim_start()
+    let value = if line.starts_with("+++ ") || line.starts_with("@@ ") {
+        ""
+    } else {
+        match content.split_once(':') {
+            Some((key, value)) if is_key(key) && (value.is_empty() || value.starts_with(' ')) => {
+                value.trim_start()
+            }
+            _ => content,
         }
-        _ => content,
     };
     if value.len() < MIN_SECRET_BYTES || matches!(value, "true" | "false" | "null") {
         return line.to_owned();

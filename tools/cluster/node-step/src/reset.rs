@@ -116,8 +116,11 @@ fn delete(step: &Step, path: &str) -> Result {
 }
 
 pub(crate) fn remove(step: &mut Step, paths: &[&str]) -> Result {
-    let mut existing = paths.iter().filter(|path| exists(path));
-    existing.try_for_each(|path| step.change(path, Action::Delete, |step| delete(step, path)))
+    let existing = paths.iter().filter(|path| exists(path));
+    for path in existing {
+        step.change(path, Action::Delete, |step| delete(step, path))?;
+    }
+    Ok(())
 }
 
 fn disable_units<'a>(step: &mut Step, units: impl IntoIterator<Item = &'a str>) -> Result {

@@ -70,7 +70,9 @@ fn disarm(step: &Step) -> Result {
     remove(PENDING)?;
     step.call(&["systemctl", "stop", TIMER])?;
     let link = format!("multi-user.target.wants/{SERVICE}");
-    [&link, TIMER, SERVICE].iter().try_for_each(|name| remove(&format!("{UNIT_DIR}/{name}")))?;
+    for name in &[&link, TIMER, SERVICE] {
+        remove(&format!("{UNIT_DIR}/{name}"))?;
+    }
     step.call(&["systemctl", "daemon-reload"])
 }
 

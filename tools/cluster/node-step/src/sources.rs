@@ -54,7 +54,9 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
             "install the package nftables",
         );
     }
-    needed.extend((has_role("monitored") && !step.has("zabbix_agentd")).then_some("zabbix-agent"));
+    if has_role("monitored") && !step.has("zabbix_agentd") {
+        needed.push("zabbix-agent");
+    }
     if has_role("backed-up") && (has_role("control-plane") || has_role("worker")) && !step.has("restic") {
         needed.push("restic");
     }
@@ -128,7 +130,9 @@ fn query(step: &Step, args: &Args, needed: &[&str], root: &str) -> Result<Vec<Fi
     };
     let mut findings = compare(step, args, needed, &offers)?;
     // apt only warns of a repository that it cannot reach.
-    if let Some(warning) = warning.filter(|_| findings.iter().any(Finding::is_failing)) {
+    if findings.iter().any(Finding::is_failing)
+        && let Some(warning) = warning
+    {
         findings.insert(0, unavailable(&warning));
     }
     Ok(findings)

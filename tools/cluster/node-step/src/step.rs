@@ -86,7 +86,10 @@ impl<'a> Step<'a> {
             search_path.0.insert(0, commands.clone());
         }
         let path = format!("{}/platform.yaml", args.dir);
-        let input = args.document.clone().or_else(|| exists(&path).then(|| Input::File(path.into())));
+        let input = args
+            .document
+            .clone()
+            .or_else(|| if exists(&path) { Some(Input::File(path.into())) } else { None });
         Ok(Self {
             out,
             dir: args.dir.trim_end_matches('/').to_owned(),
@@ -168,7 +171,8 @@ impl<'a> Step<'a> {
         {
             cli::warn(format!("writing {HISTORY_FILE}: {error}"));
         }
-        let (target, path) = (self.target.clone(), Some(path.to_owned()));
+        let target = self.target.clone();
+        let path = Some(path.to_owned());
         self.out.emit(&Change { target, path, action, before_sha256: None, after_sha256: None, diff })?;
         Ok(self.out.flush()?)
     }

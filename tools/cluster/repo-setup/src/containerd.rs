@@ -70,7 +70,13 @@ impl Facts {
                 Some(installed)
             }
             (Some(installed), planned) => planned.or(Some(installed)),
-            (None, planned) => planned.filter(|_| self.has_docker_repository),
+            (None, planned) => {
+                if self.has_docker_repository {
+                    planned
+                } else {
+                    None
+                }
+            }
         }
     }
 }
@@ -142,7 +148,8 @@ mod tests {
         is_in_service: bool,
         has_docker_repository: bool,
     ) -> Option<String> {
-        let (installed, planned) = (installed_by_dpkg(status), planned.and_then(parse_minor));
+        let installed = installed_by_dpkg(status);
+        let planned = planned.and_then(parse_minor);
         let facts = Facts { installed, planned, is_in_service, has_docker_repository };
         let hold = facts.hold(&mut InspectionReport::new("t", "h"))?;
         Some(format!("{} {}", hold.packages.join(" "), hold.pattern()))

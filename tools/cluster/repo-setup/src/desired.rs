@@ -68,7 +68,7 @@ impl DesiredRepository<'_> {
     pub(crate) fn urls(&self, current: &[String], is_own: impl Fn(&str) -> bool) -> Vec<String> {
         let mut urls: Vec<String> = Vec::new();
         for url in current {
-            let desired_url = is_own(url).then(|| self.url(Some(url)));
+            let desired_url = if is_own(url) { Some(self.url(Some(url))) } else { None };
             let desired_url = desired_url.filter(|desired_url| !is_same_url(desired_url, url));
             let url = desired_url.unwrap_or_else(|| url.clone());
             if !urls.iter().any(|listed| is_same_url(listed, &url)) {

@@ -73,7 +73,7 @@ pub(crate) fn validate(
             .fix("compare it, then pin it in the document's packages.*.fingerprints");
     }
     let keys: Vec<&Key> = if pinned_keys.is_empty() { all_keys().collect() } else { pinned_keys };
-    check_expiry(&keys, file, policy, report).then_some(keyring)
+    if check_expiry(&keys, file, policy, report) { Some(keyring) } else { None }
 }
 
 /// Returns whether any of the keys is neither expired nor revoked, and reports their expiry.

@@ -202,7 +202,7 @@ struct SetupArgs {
 }
 
 fn parse_minor(text: &str) -> Result<u32, String> {
-    let text = text.strip_prefix("1.").unwrap_or(text);
+    let text = text.trim_prefix("1.");
     text.parse().map_err(|_| "expected a minor version such as 1.36".to_owned())
 }
 
@@ -331,8 +331,8 @@ impl SetupArgs {
         for repository in &self.repos {
             let desired_repo = self.desired_repository(*repository, &distribution, platform, host, keys)?;
             if *repository == Repository::Kubernetes && !self.force {
-                let (cluster_version, configured_minor) =
-                    (&platform.cluster.kubernetes, apt.configured_minor().or(dnf.configured_minor()));
+                let cluster_version = &platform.cluster.kubernetes;
+                let configured_minor = apt.configured_minor().or(dnf.configured_minor());
                 blockers.has_version_mismatch |= joined::is_other_version(
                     &self.target,
                     &desired_repo,
@@ -385,7 +385,8 @@ impl SetupArgs {
         let full_version = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
         let version_pattern =
             if minor == platform_minor { format!("{full_version}-*") } else { format!("1.{minor}.*") };
-        let (kubernetes, docker) = (platform.packages.kubernetes.as_ref(), platform.packages.docker.as_ref());
+        let kubernetes = platform.packages.kubernetes.as_ref();
+        let docker = platform.packages.docker.as_ref();
         let mirror = self.mirror.as_deref().or_else(|| kubernetes?.mirror.as_deref());
         let (key, pins, source, mirror) = match repository {
             Repository::Kubernetes => (&keys[0], &self.fingerprint, kubernetes, mirror),
@@ -449,7 +450,9 @@ impl Inspection {
         };
         let blocking_findings: Vec<_> =
             findings.filter(|finding| finding.status == Status::Fail && is_guard(&finding.check)).collect();
-        blocking_findings.iter().try_for_each(|finding| out.emit(*finding))?;
+        for finding in &blocking_findings {
+            out.emit(*finding)?;
+        }
         for finding in blocking_findings {
             let file = finding.file.as_deref().unwrap_or(&finding.check);
             cli::warn(format!("refused: {file}: {}", finding.why));

@@ -162,8 +162,11 @@ fn conflicting_pin<'a>(stanza: &'a str, Pin { packages, version, .. }: &Pin) -> 
     let is_same = pin
         .strip_prefix("version")
         .is_some_and(|pinned| pinned.trim().starts_with(version.trim_end_matches('*')));
-    (field(stanza, "Package")?.split_whitespace().any(is_held) && priority >= PIN_PRIORITY && !is_same)
-        .then_some(pin)
+    if field(stanza, "Package")?.split_whitespace().any(is_held) && priority >= PIN_PRIORITY && !is_same {
+        Some(pin)
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -178,7 +181,8 @@ mod tests {
 
     #[test]
     fn replaces_the_pin_and_keeps_other_stanzas() {
-        let (old_pin, new_pin) = (with_pin("", "1.33.1-*"), with_pin("", "1.34.2-*"));
+        let old_pin = with_pin("", "1.33.1-*");
+        let new_pin = with_pin("", "1.34.2-*");
         assert_eq!(
             with_pin(&format!("{UNRELATED_PIN}\n{old_pin}\n{UNRELATED_PIN}"), "1.34.2-*"),
             format!("{UNRELATED_PIN}\n{new_pin}\n{UNRELATED_PIN}")

@@ -103,7 +103,7 @@ pub(crate) fn split_docker_url(uri: &str) -> Option<(&str, &str, &str)> {
     let (base, path) = uri.rsplit_once("/linux/")?;
     let (distribution, rest) = path.split_once('/').unwrap_or((path, ""));
     let is_known = ["debian", "ubuntu", "centos", "rhel", "fedora"].contains(&distribution);
-    is_known.then_some((base, distribution, rest))
+    if is_known { Some((base, distribution, rest)) } else { None }
 }
 
 /// Returns whether a source is one of the Kubernetes repositories discontinued in 2024, or a mirror of one.

@@ -63,13 +63,16 @@ impl Config {
             .map(|(index, file)| Node::new(file.text.root(), index, Vec::new()))
             .collect();
         let version = files.iter().rev().find_map(ConfigFile::version).unwrap_or(1);
-        let (mut daemon, mut plugins) = (Node::default(), Node::default());
+        let mut daemon = Node::default();
+        let mut plugins = Node::default();
         for (file, document) in files.iter().zip(&documents) {
             let mut document = document.clone();
             let mut sections = document.remove("plugins").unwrap_or_default();
             daemon.merge(document);
             if release.major < 2 {
-                sections.entries.into_iter().for_each(|(name, section)| plugins.insert(&name, section));
+                for (name, section) in sections.entries {
+                    plugins.insert(&name, section);
+                }
                 continue;
             }
             let file_version = file.version().unwrap_or(1);

@@ -138,14 +138,16 @@ pub(crate) fn evaluate(
         return Ok(evaluation);
     }
     // One edit at a time, because it may change which sections are in effect.
-    let (mut applied, mut final_report) = (Vec::new(), None);
+    let mut applied = Vec::new();
+    let mut final_report = None;
     while let Some(edit) = edits.into_iter().find(|edit| !applied.contains(edit)) {
         if let Err(ParseError { line, reason }) = apply(&edit, &mut evaluation.config_text) {
             evaluation.edit_errors.push(format!("line {line}: cannot place the setting here: {reason}"));
         }
         applied.push(edit);
         let (outcome, _) = check(&evaluation.config_text, true)?;
-        (edits, final_report) = (outcome.edits, Some(outcome.report));
+        edits = outcome.edits;
+        final_report = Some(outcome.report);
     }
     match final_report {
         // Resolving a warning is not worth a failure.

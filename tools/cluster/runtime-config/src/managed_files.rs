@@ -74,7 +74,10 @@ pub(crate) fn check_mirrors(
     files.extend(
         registry_files(desired, &certificates, directory).into_iter().map(|(path, text)| (path, Some(text))),
     );
-    files.into_iter().try_for_each(|(path, text)| check_file(machine, "registry-mirror", &path, text, report))
+    for (path, text) in files {
+        check_file(machine, "registry-mirror", &path, text, report)?;
+    }
+    Ok(())
 }
 
 /// Returns the text of each registry's CA file: that which was given, or else the node's.
@@ -102,8 +105,13 @@ pub(crate) fn registry_files(
     directory: &str,
 ) -> BTreeMap<String, String> {
     let ca_path = |host: &str| format!("{directory}/{host}/{CA_FILE}");
-    let ca_line =
-        |host: &str| certificates.contains_key(host).then(|| format!("ca = {}\n", quoted(&ca_path(host))));
+    let ca_line = |host: &str| {
+        if certificates.contains_key(host) {
+            Some(format!("ca = {}\n", quoted(&ca_path(host))))
+        } else {
+            None
+        }
+    };
     let mirrors = &desired.registry_mirrors;
     let mut files: BTreeMap<_, _> =
         certificates.iter().map(|(host, text)| (ca_path(host), text.clone())).collect();

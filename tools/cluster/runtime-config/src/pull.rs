@@ -33,7 +33,7 @@ pub(crate) fn failure(
             let messages = String::from_utf8_lossy(&output.stderr);
             last_message = Some(messages.lines().next_back().unwrap_or("no answer in time").to_owned());
         }
-        output.exit.success().then_some(output.stdout)
+        if output.exit.success() { Some(output.stdout) } else { None }
     };
     let stored = ctr(&["--namespace=k8s.io", "images", "list", "--quiet"]).unwrap_or_default();
     if String::from_utf8_lossy(&stored).lines().any(|name| name == image) {
@@ -51,7 +51,9 @@ pub(crate) fn failure(
     let hosts_dir = if desired.has_hosts_files() { &staged_dir } else { registry_dir };
     let mut args = vec!["--namespace=k8s.io", "images", "pull", "--hosts-dir", hosts_dir];
     // Since 2.0, ctr leaves the pull to the daemon, which has the old proxy.
-    args.extend((desired.release.major >= 2).then_some("--local"));
+    if desired.release.major >= 2 {
+        args.push("--local");
+    }
     args.push(image);
     if ctr(&args).is_some() {
         return Ok(None);

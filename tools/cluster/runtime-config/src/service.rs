@@ -32,8 +32,10 @@ pub(crate) fn restart_reason(files: &[String], desired: &DesiredConfig) -> Optio
         return Some("containerd runs with another proxy than the platform document has");
     }
     let changed_at = files.iter().filter_map(|file| std::fs::metadata(file).ok()?.modified().ok()).max()?;
-    started_before(changed_at, || read_unit_property("ExecMainStartTimestampMonotonic"))
-        .then_some(OUTDATED_MESSAGE)
+    if !started_before(changed_at, || read_unit_property("ExecMainStartTimestampMonotonic")) {
+        return None;
+    }
+    Some(OUTDATED_MESSAGE)
 }
 
 /// Returns whether a process's environment has the desired proxy, and none that has left the document.
@@ -120,7 +122,8 @@ mod tests {
     fn a_slow_query_does_not_make_the_service_look_outdated() {
         let monotonic_now = || clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap();
         let format_micros = |time: Duration| Some(time.as_micros().to_string());
-        let (changed_at, monotonic_start) = (SystemTime::now(), monotonic_now());
+        let changed_at = SystemTime::now();
+        let monotonic_start = monotonic_now();
         let slow_query = |time| {
             std::thread::sleep(Duration::from_millis(300));
             format_micros(time)

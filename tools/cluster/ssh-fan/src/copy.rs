@@ -104,10 +104,12 @@ impl FileCopy {
         let lines = lines[banner_lines.unwrap_or_default()..].iter().copied();
         let is_complete = banner_lines.is_some();
         let differs = |item: &SourceFile, line: &str| line != format!("{} {:o}", item.sha256, item.mode);
-        is_complete.then(|| {
-            let pairs = self.files.iter().zip(lines).enumerate();
-            pairs.filter(|(_, (item, line))| differs(item, line)).map(|(index, _)| index).collect()
-        })
+        if !is_complete {
+            return None;
+        }
+
+        let pairs = self.files.iter().zip(lines).enumerate();
+        Some(pairs.filter(|(_, (item, line))| differs(item, line)).map(|(index, _)| index).collect())
     }
 
     fn payload_for(&mut self, indices: Vec<usize>) -> Arc<Vec<u8>> {
@@ -135,7 +137,7 @@ impl Operation for FileCopy {
         let upload_position = self.uploading_hosts.iter().position(|name| *name == host.name);
         if let Some(index) = upload_position {
             self.uploading_hosts.swap_remove(index);
-            result.changed = result.error.is_none().then_some(true);
+            result.changed = if result.error.is_none() { Some(true) } else { None };
             return None;
         }
         if result.error.is_some() {
@@ -209,7 +211,8 @@ mod tests {
     #[test]
     fn follows_symlinks_and_rejects_loops() {
         let dir = tempfile::tempdir().unwrap();
-        let (source, linked_dir) = (dir.path().join("one"), dir.path().join("two"));
+        let source = dir.path().join("one");
+        let linked_dir = dir.path().join("two");
         fs::create_dir(&source).unwrap();
         fs::create_dir(&linked_dir).unwrap();
         fs::write(linked_dir.join("file"), "a").unwrap();

@@ -46,7 +46,9 @@ fn complete_records(text: &str) -> Option<Vec<Value>> {
     for line in text.lines().filter(|line| !line.is_empty()) {
         let mut record_candidates = line.match_indices(RECORD_PREFIX).map(|(offset, _)| &line[offset..]);
         records.extend(record_candidates.find_map(|rest| serde_json::from_str::<Value>(rest).ok()));
-        line.starts_with('{').then_some(())?;
+        if !line.starts_with('{') {
+            return None;
+        }
     }
     Some(records)
 }
@@ -58,7 +60,9 @@ mod tests {
     #[test]
     fn a_truncated_record_does_not_affect_the_others() {
         let record = |host: &str| format!(r#"{{"record":"ssh-result","host":"{host}","error":null}}"#);
-        let (first, second, third) = (record("a"), record("b"), record("c"));
+        let first = record("a");
+        let second = record("b");
+        let third = record("c");
         for length in 1..second.len() {
             let records = complete_records(&format!("{first}\n{}{third}\n", &second[..length])).unwrap();
             let hosts: Vec<_> = records.iter().filter_map(|record| record["host"].as_str()).collect();

@@ -188,9 +188,10 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         } else {
             ended_sessions
         };
-        ended_sessions
-            .into_iter()
-            .try_for_each(|(attempt, outcome)| self.handle_outcome(attempt, outcome, stop))
+        for (attempt, outcome) in ended_sessions {
+            self.handle_outcome(attempt, outcome, stop)?;
+        }
+        Ok(())
     }
 
     fn handle_outcome(
@@ -277,9 +278,10 @@ impl<'a, E: Operation> Scheduler<'a, E> {
 /// Returns a host's next task. If the run is cancelled, drops the task and marks the host as skipped.
 fn next_unless_cancelled(next: Option<Task>, is_cancelled: bool, result: &mut SshResult) -> Option<Task> {
     if is_cancelled && next.is_some() {
-        (result.error, result.rc) = (Some(SshError::Skipped), None);
+        result.error = Some(SshError::Skipped);
+        result.rc = None;
     }
-    next.filter(|_| !is_cancelled)
+    if is_cancelled { None } else { next }
 }
 
 /// Returns the backoff before a retry, with a jitter that differs between hosts.

@@ -97,23 +97,26 @@ impl SessionConfig<'_> {
             Some(ProcessExit::Code(code)) => Some(code),
             _ => None,
         };
-        let error = match outcome.exit {
-            _ if outcome.write_error.is_some() => Some(SshError::Output),
-            None => Some(SshError::Skipped),
-            Some(ProcessExit::TimedOut) => Some(SshError::Timeout),
-            Some(ProcessExit::Signal(_)) => Some(SshError::Ssh),
-            Some(ProcessExit::Code(255)) if classify::is_connection_dropped(&outcome.stderr) => {
-                Some(SshError::Dropped)
+        let error = if outcome.write_error.is_some() {
+            Some(SshError::Output)
+        } else {
+            match outcome.exit {
+                None => Some(SshError::Skipped),
+                Some(ProcessExit::TimedOut) => Some(SshError::Timeout),
+                Some(ProcessExit::Signal(_)) => Some(SshError::Ssh),
+                Some(ProcessExit::Code(255)) if classify::is_connection_dropped(&outcome.stderr) => {
+                    Some(SshError::Dropped)
+                }
+                Some(ProcessExit::Code(255)) => {
+                    Some(classify::parse_failure(&log).unwrap_or(SshError::HostFailed))
+                }
+                Some(ProcessExit::Code(0)) => None,
+                Some(ProcessExit::Code(_)) => Some(SshError::HostFailed),
             }
-            Some(ProcessExit::Code(255)) => {
-                Some(classify::parse_failure(&log).unwrap_or(SshError::HostFailed))
-            }
-            Some(ProcessExit::Code(0)) => None,
-            Some(ProcessExit::Code(_)) => Some(SshError::HostFailed),
         };
         let has_run = error.is_none_or(|error| !classify::is_connect_failure(error));
         // If ssh logged an error, status 255 is ssh's and not the command's.
-        let rc = rc.filter(|_| matches!(error, None | Some(SshError::HostFailed)));
+        let rc = if matches!(error, None | Some(SshError::HostFailed)) { rc } else { None };
         let truncated = outcome.stdout.omitted_bytes + outcome.stderr.omitted_bytes > 0;
         let (stdout, stdout_base64) = text_or_base64(outcome.stdout);
         let includes_output = has_run && self.connection.output_dir.is_none();
@@ -127,10 +130,13 @@ impl SessionConfig<'_> {
             elapsed_ms: u64::try_from(outcome.elapsed.as_millis()).unwrap_or(u64::MAX),
             tries: 1,
             changed: None,
-            stdout: stdout.filter(|_| includes_output),
-            stdout_base64: stdout_base64.filter(|_| includes_output),
-            stderr: includes_output
-                .then(|| String::from_utf8_lossy(&outcome.stderr.into_bytes()).into_owned()),
+            stdout: if includes_output { stdout } else { None },
+            stdout_base64: if includes_output { stdout_base64 } else { None },
+            stderr: if includes_output {
+                Some(String::from_utf8_lossy(&outcome.stderr.into_bytes()).into_owned())
+            } else {
+                None
+            },
             truncated,
             reason: summarize_log(&log, error)
                 .or_else(|| outcome.write_error.map(|failure| failure.to_string())),
@@ -162,7 +168,7 @@ fn summarize_log(log: &str, error: Option<SshError>) -> Option<String> {
         })
         .collect();
     let is_relevant = !lines.is_empty() && !matches!(error, None | Some(SshError::HostFailed));
-    is_relevant.then(|| lines.join("; "))
+    if is_relevant { Some(lines.join("; ")) } else { None }
 }
 
 /// Builds the result record of a host that was never tried.

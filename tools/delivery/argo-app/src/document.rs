@@ -77,7 +77,10 @@ pub(crate) fn find_unset_field(document: &Value) -> Option<String> {
     if let Some(option) = options.find(|option| option.ends_with('=')) {
         return Some(format!("the sync option {option} has no value: is a variable unset?"));
     }
-    (document["metadata"]["namespace"] == "").then(|| "the namespace is empty: is a variable unset?".into())
+    if document["metadata"]["namespace"] != "" {
+        return None;
+    }
+    Some("the namespace is empty: is a variable unset?".into())
 }
 
 pub(crate) fn is_set(document: &Value) -> bool {
@@ -109,7 +112,7 @@ pub(crate) fn pinned_write_back_revision(document: &Value) -> Option<&str> {
     let mut git_sources = sources(document).filter(|source| source["chart"].is_null());
     let pinned_revision =
         git_sources.find_map(|source| source["targetRevision"].as_str().filter(|source| is_pinned(source)));
-    pinned_revision.filter(|_| method.starts_with("git"))
+    if method.starts_with("git") { pinned_revision } else { None }
 }
 
 /// Returns the repository URL of a source that has both an `oci://` URL and a `chart` (argo-cd#10823).

@@ -136,7 +136,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::PlanApply(command) => {
             // The files are parsed before the cluster is contacted; the API server then validates the
             // documents.
-            let (parsed_documents, document_name) = (RefCell::new(Vec::new()), RefCell::new(None));
+            let parsed_documents = RefCell::new(Vec::new());
+            let document_name = RefCell::new(None);
             let open_store = |cluster: &ClusterArgs, run_context: &RunContext| {
                 let store = ApplicationStore::new(
                     cluster.client()?.stopped_by(&run_context.stop),
@@ -164,7 +165,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn file_name(input: &Input) -> Option<String> {
     let Input::File(path) = input else { return None };
     let is_named = path.is_file() && !path.starts_with("/dev");
-    is_named.then(|| path.strip_prefix(".").unwrap_or(path).display().to_string())
+    if !is_named {
+        return None;
+    }
+    Some(path.trim_prefix(".").display().to_string())
 }
 
 /// Reads the applications in a file. An empty file is an error.

@@ -84,7 +84,7 @@ fn claimed_keys(object: &Value) -> MetadataKeys {
 /// Returns the value of a metadata key; a finalizer that is present has the value `true`.
 fn get_value(object: &Value, (section, key): &(String, String)) -> Option<Value> {
     if section == FINALIZERS {
-        return finalizers(object).contains(&key.as_str()).then_some(Value::Bool(true));
+        return if finalizers(object).contains(&key.as_str()) { Some(Value::Bool(true)) } else { None };
     }
     object["metadata"][section].get(key).cloned()
 }

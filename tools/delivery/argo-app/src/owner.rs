@@ -37,15 +37,19 @@ fn owner_by_file_annotation(live: &Value, document: &Value) -> Option<String> {
     let shares_repository =
         sources(live).any(|old| sources(document).any(|new| old["repoURL"] == new["repoURL"]));
     let has_same_owner = live["metadata"]["labels"][OWNER_LABEL].is_string();
-    (live_file != document_file && !has_same_owner && (is_moved || !shares_repository))
-        .then(|| format!("the file {live_file}"))
+    if live_file != document_file && !has_same_owner && (is_moved || !shares_repository) {
+        Some(format!("the file {live_file}"))
+    } else {
+        None
+    }
 }
 
 /// Detects an owner by its owner reference, label or annotation. Markers that the document has too are
 /// ignored.
 fn owner_by_marker(live: &Value, document: &Value) -> Option<String> {
     let is_set = is_set(live);
-    let (live, document) = (&live["metadata"], &document["metadata"]);
+    let live = &live["metadata"];
+    let document = &document["metadata"];
     let references = |metadata: &Value| metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
     let controller = references(live).into_iter().find(|reference| {
         (reference["controller"] == true || reference["kind"] == "ApplicationSet")
@@ -62,7 +66,7 @@ fn owner_by_marker(live: &Value, document: &Value) -> Option<String> {
         // The root of an app of apps is bootstrapped from its file, and then tracks itself.
         let is_itself =
             key.starts_with("argocd.") && !is_set && owner.rsplit('_').next() == live["name"].as_str();
-        (!is_itself).then(|| format!("{kind} {owner}"))
+        if is_itself { None } else { Some(format!("{kind} {owner}")) }
     })
 }
 

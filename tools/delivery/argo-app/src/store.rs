@@ -175,8 +175,8 @@ impl ObjectServer for ApplicationStore {
             let merged_object = metadata::merge(&adopted_object, object);
             let mut patch = json!({"spec": merge_patch(&live["spec"], &object["spec"])});
             for section in ["labels", "annotations", "finalizers"] {
-                let (live_section, merged_section) =
-                    (&live["metadata"][section], &merged_object["metadata"][section]);
+                let live_section = &live["metadata"][section];
+                let merged_section = &merged_object["metadata"][section];
                 if live_section != merged_section {
                     patch["metadata"][section] = merge_patch(live_section, merged_section);
                 }
@@ -203,8 +203,11 @@ impl ObjectServer for ApplicationStore {
             if is_set && !finalizers.contains(&ORPHAN_FINALIZER) {
                 finalizers.push(ORPHAN_FINALIZER);
             }
-            (finalizers != metadata::finalizers(live))
-                .then(|| json!({"metadata": {"finalizers": finalizers}}))
+            if finalizers == metadata::finalizers(live) {
+                None
+            } else {
+                Some(json!({"metadata": {"finalizers": finalizers}}))
+            }
         };
         let Some((live_object, meta)) = self.update(name, without_cascade)? else { return Ok(()) };
         if is_set {

@@ -177,8 +177,8 @@ impl Application {
     pub(crate) fn is_syncing(&self) -> bool {
         let Some(last_operation) = &self.status.operation_state else { return self.operation.is_some() };
         let parse_time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
-        let (finished_at, reconciled_at) =
-            (parse_time(&last_operation.finished_at), parse_time(&self.status.reconciled_at));
+        let finished_at = parse_time(&last_operation.finished_at);
+        let reconciled_at = parse_time(&self.status.reconciled_at);
         // No reconciliation follows a dry run.
         self.operation.is_some()
             || finished_at.is_none()
@@ -259,5 +259,5 @@ pub(crate) fn kebab_case(name: &str) -> Option<String> {
         }
         kebab_name.push(letter.to_ascii_lowercase());
     }
-    (!kebab_name.is_empty()).then_some(kebab_name)
+    if kebab_name.is_empty() { None } else { Some(kebab_name) }
 }

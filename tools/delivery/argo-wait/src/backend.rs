@@ -280,7 +280,11 @@ impl Iterator for AppStream {
             Self::Server(lines) => loop {
                 if let Some(line) = lines.next_line() {
                     let message: StreamMessage = serde_json::from_slice(line.bytes).ok()?;
-                    return (message.result.kind != "DELETED").then_some(message.result.application);
+                    return if message.result.kind == "DELETED" {
+                        None
+                    } else {
+                        Some(message.result.application)
+                    };
                 }
                 if !lines.fill().ok()? {
                     return None;

@@ -54,7 +54,9 @@ pub(crate) fn find(client: &Client, app: &Application, deadline: Instant) -> Vec
         cli::warn_with_hint("the degraded resources are in another cluster", HINT);
         return Vec::new();
     }
-    let (mut found, mut unread, mut apis) = (Vec::new(), None, BTreeMap::new());
+    let mut found = Vec::new();
+    let mut unread = None;
+    let mut apis = BTreeMap::new();
     for resource in app.status.resources.iter().flatten() {
         match read_status(client, resource, &mut apis, request_deadline(deadline)) {
             Ok(status) => found.extend(status.failure().map(|reason| resource.to_bad_resource(reason))),
@@ -62,8 +64,8 @@ pub(crate) fn find(client: &Client, app: &Application, deadline: Instant) -> Vec
             Err(error) => unread = Some(format!("reading {} {}: {error}", resource.kind, resource.name)),
         }
     }
-    if let Some(message) =
-        unread.or_else(|| found.is_empty().then(|| "no resource reports a failure".to_owned()))
+    if let Some(message) = unread
+        .or_else(|| if found.is_empty() { Some("no resource reports a failure".to_owned()) } else { None })
     {
         cli::warn_with_hint(message, HINT);
     }
@@ -99,7 +101,9 @@ impl Status {
                 && !condition.reason.ends_with("Completed")
         };
         let condition = self.conditions.iter().find(has_failed).map(|condition| condition.message.as_str());
-        condition.or_else(|| ["Failed", "Degraded", "Lost"].contains(&&*self.phase).then_some(&self.message))
+        condition.or_else(|| {
+            if ["Failed", "Degraded", "Lost"].contains(&&*self.phase) { Some(&self.message) } else { None }
+        })
     }
 }
 

@@ -87,7 +87,8 @@ impl Conditions {
     /// the release is the one that Argo CD last read.
     pub(crate) fn release_operation<'a>(&self, app: &'a Application) -> Option<&'a OperationState> {
         let operation = app.status.operation_state.as_ref().filter(|operation| !operation.is_dry_run())?;
-        let (synced, compared) = (operation.revisions(), app.status.sync.revisions());
+        let synced = operation.revisions();
+        let compared = app.status.sync.revisions();
         let is_for_release = if self.revisions.is_empty() {
             // A sync that was requested for a branch has no commit until it has a result.
             let is_resolved = |revision: &String| is_commit(revision) || revision.contains(['.', ':']);
@@ -95,7 +96,7 @@ impl Conditions {
         } else {
             self.matches_revisions(app, &synced)
         };
-        is_for_release.then_some(operation)
+        if is_for_release { Some(operation) } else { None }
     }
 
     /// Returns the reason why the source hydrator could not render the release.
@@ -104,8 +105,10 @@ impl Conditions {
         let hydration = app.status.source_hydrator.current_operation.as_ref()?;
         let is_for_release =
             self.revisions.iter().all(|requested| self.accepts(requested, &hydration.dry_commit));
-        (hydration.phase == "Failed" && is_for_release && !app.is_refreshing())
-            .then(|| format!("hydration failed: {}", hydration.message))
+        if hydration.phase != "Failed" || !is_for_release || app.is_refreshing() {
+            return None;
+        }
+        Some(format!("hydration failed: {}", hydration.message))
     }
 }
 
@@ -122,8 +125,11 @@ fn outdated_status(app: &Application) -> Option<&'static str> {
     let is_hydrated = hydration.is_some_and(|hydration| hydration.phase == "Hydrated");
     let is_compared =
         hydration.is_some_and(|hydration| app.status.sync.revisions().contains(&hydration.hydrated_commit));
-    (!is_hydrated || !is_compared && hydrator.hydrate_to.is_none())
-        .then_some("the hydrated commit has not arrived yet")
+    if !is_hydrated || !is_compared && hydrator.hydrate_to.is_none() {
+        Some("the hydrated commit has not arrived yet")
+    } else {
+        None
+    }
 }
 
 pub(crate) fn is_commit(text: &str) -> bool {
@@ -143,7 +149,9 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     if let Some(reason) = conditions.hydration_failure(app) {
         return Progress::Failed(reason);
     }
-    if let Some(reason) = outdated_status(app).filter(|_| conditions.revisions.is_empty()) {
+    if let Some(reason) = outdated_status(app)
+        && conditions.revisions.is_empty()
+    {
         return Progress::Pending(reason.to_owned());
     }
     let needs_sync = conditions.sync || !conditions.revisions.is_empty();

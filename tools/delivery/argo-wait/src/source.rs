@@ -103,14 +103,14 @@ fn without_defaults(value: &Value) -> Option<Value> {
         Value::String(text) if text.is_empty() => None,
         Value::Array(items) => {
             let items: Vec<_> = items.iter().filter_map(without_defaults).collect();
-            (!items.is_empty()).then_some(items.into())
+            if items.is_empty() { None } else { Some(items.into()) }
         }
         Value::Object(fields) => {
             let fields: Map<_, _> = fields
                 .iter()
                 .filter_map(|(key, value)| Some((key.clone(), without_defaults(value)?)))
                 .collect();
-            (!fields.is_empty()).then_some(fields.into())
+            if fields.is_empty() { None } else { Some(fields.into()) }
         }
         other => Some(other.clone()),
     }
@@ -142,7 +142,8 @@ impl Application {
 
     /// Whether the sources in the spec have changed since Argo CD wrote the status.
     pub(crate) fn has_uncompared_sources(&self) -> bool {
-        let (specified, compared) = (self.spec.sources.list(), self.status.sync.compared_to.list());
+        let specified = self.spec.sources.list();
+        let compared = self.status.sync.compared_to.list();
         self.spec.source_hydrator.is_none()
             && !compared.is_empty()
             && (specified.len() != compared.len()

@@ -109,7 +109,8 @@ impl<'a> Tracker<'a> {
                 reason.trim_end_matches(": "),
                 describe_bad_resources(&record)
             ));
-            (record.error, self.verdict) = (Some(error.to_owned()), Some(Answer::No));
+            record.error = Some(error.to_owned());
+            self.verdict = Some(Answer::No);
         } else if is_reached {
             self.verdict = Some(Answer::Yes);
         }

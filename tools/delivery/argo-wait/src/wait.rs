@@ -52,13 +52,18 @@ impl<'a> Waiter<'a> {
         let mut tracker = Tracker::new(self.args, self.backend, name.clone(), target);
         let mut short_watches = 0;
         while !self.should_stop() {
-            let (started_at, mut wake_at) = (Instant::now(), None);
+            let started_at = Instant::now();
+            let mut wake_at = None;
             match self.tolerate_outage(self.backend.get(name))? {
                 Some(Some(app)) if tracker.refresh_once(&app)? => continue,
                 Some(Some(app)) => {
                     tracker.update(&app, self.git_clone.as_mut(), out)?;
                     let deadline = self.next_deadline(tracker.degraded_deadline());
-                    let stream = tracker.verdict.is_none().then(|| self.backend.watch(name, &app, deadline));
+                    let stream = if tracker.verdict.is_none() {
+                        Some(self.backend.watch(name, &app, deadline))
+                    } else {
+                        None
+                    };
                     for app in stream.flatten().into_iter().flatten() {
                         tracker.update(&app, self.git_clone.as_mut(), out)?;
                         // The degraded timeout may expire before the watch ends.
@@ -102,7 +107,8 @@ impl<'a> Waiter<'a> {
             if let Some(apps) = self.tolerate_outage(listing)? {
                 let mut listed_names = BTreeSet::new();
                 for app in &apps {
-                    let (namespace, name) = (&app.metadata.namespace, &app.metadata.name);
+                    let namespace = &app.metadata.namespace;
+                    let name = &app.metadata.name;
                     let app_name = AppName {
                         namespace: Some(namespace.clone()).filter(|name| !name.is_empty()),
                         name: name.clone(),

@@ -21,7 +21,8 @@ impl Git<'_> {
             let blob = self.run_local(&["cat-file", "blob", &format!("{commit}:{path}")]).ok()?;
             Some(files::sha256_hex(&blob))
         };
-        let (before_sha256, after_sha256) = (digest(before), digest(after));
+        let before_sha256 = digest(before);
+        let after_sha256 = digest(after);
         let diff = self.run_local(&[
             "diff",
             "--no-color",

@@ -42,7 +42,8 @@ pub(crate) fn find_rejection<'a>(
             continue;
         };
         let proposed_files: HashSet<_> = git.changed_files(&[&base, &head])?.into_iter().collect();
-        let (mut repeated_files, mut is_contained) = (Vec::new(), true);
+        let mut repeated_files = Vec::new();
+        let mut is_contained = true;
         for (file, changes) in &edited_files {
             let proposed = if proposed_files.contains(file) {
                 file_changes(git, [&base, &head], file)
@@ -75,12 +76,15 @@ fn commit_id(request: &MergeRequest) -> Option<&str> {
 
 /// Fetches the last commit of a request; returns `None` if the server no longer offers it.
 fn fetch_head(git: &Git, request: &MergeRequest) -> Result<Option<String>, FailureReason> {
-    let (head_ref, branch_ref) = (request.head_ref.clone(), format!("refs/heads/{}", request.source_branch));
+    let head_ref = request.head_ref.clone();
+    let branch_ref = format!("refs/heads/{}", request.source_branch);
     for revision in commit_id(request).into_iter().chain([head_ref.as_str(), &branch_ref]) {
         match git.fetch_revisions(&[revision]) {
             // A later request may have reused the name of the branch.
             Ok(tip) => match commit_id(request) {
-                Some(commit) => return Ok(git.contains(&tip, commit).then(|| commit.to_owned())),
+                Some(commit) => {
+                    return Ok(if git.contains(&tip, commit) { Some(commit.to_owned()) } else { None });
+                }
                 None => return Ok(Some(tip)),
             },
             Err(reason) if reason.kind == FaultKind::Unavailable && Some(revision) != commit_id(request) => {
@@ -95,12 +99,14 @@ fn fetch_head(git: &Git, request: &MergeRequest) -> Result<Option<String>, Failu
 /// Returns the changes of each file. A raised chart version depends on the target, so it counts only if
 /// nothing else has changed.
 fn essential_changes(git: &Git, edit: [&str; 2]) -> Result<Vec<(String, Changes)>, FailureReason> {
-    let (mut all, mut essential) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut essential = Vec::new();
     for file in without_release_logs(&git.changed_files(&edit)?) {
         let [mut before, mut after] = edit.map(|commit| read_file(git, commit, &file));
         all.push((file.clone(), changed_lines(&before, &after)));
         if file.rsplit('/').next() == Some("Chart.yaml") {
-            (before, after) = (without_version(&before), without_version(&after));
+            before = without_version(&before);
+            after = without_version(&after);
             if before == after {
                 continue;
             }
@@ -128,7 +134,8 @@ fn read_file(git: &Git, commit: &str, file: &str) -> Vec<u8> {
 /// Returns the added lines, or the removed ones if none was added. Which value a new one replaces does not
 /// matter.
 fn changed_lines(before: &[u8], after: &[u8]) -> Changes {
-    let (before, after) = (line_hashes(before), line_hashes(after));
+    let before = line_hashes(before);
+    let after = line_hashes(after);
     let added = &after - &before;
     if added.is_empty() { before.difference(&after).map(|hash| !hash).collect() } else { added }
 }
@@ -136,7 +143,9 @@ fn changed_lines(before: &[u8], after: &[u8]) -> Changes {
 /// Hashes each line together with the less indented lines that contain it, and its YAML document's number.
 fn line_hashes(content: &[u8]) -> Changes {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let (mut hashes, mut parents, mut document) = (Changes::new(), Vec::<(usize, u64)>::new(), 0);
+    let mut hashes = Changes::new();
+    let mut parents = Vec::<(usize, u64)>::new();
+    let mut document = 0;
     for line in content.split(|byte| *byte == b'\n') {
         let text = line.trim_ascii();
         if text.is_empty() {

@@ -184,11 +184,9 @@ impl Git<'_> {
         let refspec = format!("HEAD:refs/heads/{branch}");
         let output =
             self.run(self.remote_command(&["push", "--porcelain", "--", &self.remote_url, &refspec])?, b"")?;
-        let (success, stdout, stderr) = (
-            output.exit == Some(ProcessExit::Code(0)),
-            output_text(output.stdout),
-            output_text(output.stderr),
-        );
+        let success = output.exit == Some(ProcessExit::Code(0));
+        let stdout = output_text(output.stdout);
+        let stderr = output_text(output.stderr);
         git_output::parse_push(success, &stdout, &stderr)
     }
 

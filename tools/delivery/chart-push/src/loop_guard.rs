@@ -76,7 +76,9 @@ impl Pipeline {
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         // A Jenkinsfile of ci-render also sets GitLab's variables for the commit.
         let is_jenkins = variable("GIT_COMMIT").is_some() && variable("CI_PIPELINE_SOURCE").is_none();
-        if let Some(commit) = variable("CI_COMMIT_SHA").filter(|_| !is_jenkins) {
+        if let Some(commit) = variable("CI_COMMIT_SHA")
+            && !is_jenkins
+        {
             let is_other_ref = variable("CI_COMMIT_TAG").is_some()
                 || variable("CI_COMMIT_BRANCH").is_some_and(|branch| !branches.contains(&branch.as_str()));
             let trigger = match variable("CI_PIPELINE_SOURCE").as_deref() {

@@ -207,7 +207,9 @@ impl Pusher<'_> {
             .git
             .commit(&message::with_trailers(&message, &fingerprint.trailers(repeats)), self.args.sign)?;
         let commit = Commit { id: commit_id, base_revision, files, message };
-        if let Some(requests) = self.merge_requests.as_ref().filter(|_| !self.args.allow_closed) {
+        if !self.args.allow_closed
+            && let Some(requests) = &self.merge_requests
+        {
             let mut closed = requests.list_closed(&self.args.branch)?;
             closed.retain(|request| {
                 source_branch::branch_number(&self.branch_name, &request.source_branch).is_some()

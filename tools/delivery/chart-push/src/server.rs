@@ -83,7 +83,7 @@ impl Repository {
             .unwrap_or_default();
         let path = path.trim_matches('/');
         let path = path.strip_prefix(url_root).unwrap_or(path);
-        Some((api, path.strip_suffix(".git").unwrap_or(path).to_owned()))
+        Some((api, path.trim_suffix(".git").to_owned()))
     }
 }
 

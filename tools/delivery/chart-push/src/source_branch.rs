@@ -86,7 +86,10 @@ fn numbered_name(name: &str, number: u32) -> String {
 pub(crate) fn branch_number(name: &str, branch: &str) -> Option<u32> {
     let suffix = branch.strip_prefix(name)?;
     let number = if suffix.is_empty() { 1 } else { suffix.strip_prefix(NUMBER_SEPARATOR)?.parse().ok()? };
-    (number > 0 && numbered_name(name, number) == branch).then_some(number)
+    if number == 0 || numbered_name(name, number) != branch {
+        return None;
+    }
+    Some(number)
 }
 
 #[cfg(test)]

@@ -44,7 +44,8 @@ impl TempClone {
 fn remove_stale_clones(parent: &Path) {
     let uid = nix::unistd::geteuid().as_raw();
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
         let is_old =
             metadata.modified().is_ok_and(|time| time.elapsed().is_ok_and(|age| age > MIN_STALE_AGE));
@@ -70,12 +71,10 @@ mod tests {
             fs::create_dir(&path).unwrap();
             path
         };
-        let (stale_dir, locked_dir, recent_dir, unrelated_dir) = (
-            create_dir("chart-push-a"),
-            create_dir("chart-push-b"),
-            create_dir("chart-push-c"),
-            create_dir("other"),
-        );
+        let stale_dir = create_dir("chart-push-a");
+        let locked_dir = create_dir("chart-push-b");
+        let recent_dir = create_dir("chart-push-c");
+        let unrelated_dir = create_dir("other");
         let _held = Lock::acquire(&locked_dir.join("lock")).unwrap();
         for old in [&stale_dir, &locked_dir, &unrelated_dir] {
             File::open(old).unwrap().set_modified(SystemTime::now() - 2 * MIN_STALE_AGE).unwrap();

@@ -85,7 +85,7 @@ impl GitTransport {
             // Unlike a variable, the option also overrides Git's configuration.
             transport.options.push("--config-env=http.proxy=all_proxy");
         }
-        transport.proxy = proxy.filter(|_| http_server.is_some()).cloned();
+        transport.proxy = if http_server.is_some() { proxy.cloned() } else { None };
         Ok(transport)
     }
 
@@ -95,8 +95,8 @@ impl GitTransport {
 
     /// Adds the proxy to a failure of the connection, because Git's messages often omit it.
     pub(crate) fn name_proxy(&self, mut reason: FailureReason) -> FailureReason {
-        if let Some(proxy) =
-            self.proxy.as_ref().filter(|_| ["unreachable", "auth", "certificate"].contains(&reason.code))
+        if ["unreachable", "auth", "certificate"].contains(&reason.code)
+            && let Some(proxy) = &self.proxy
         {
             reason.message = format!("through the proxy {proxy}: {}", reason.message);
         }

@@ -290,7 +290,8 @@ fn parse_secrets(field: &Field) -> Option<Vec<Secret>> {
         let (kind, id) = match field.value() {
             Value::Map(_) => {
                 let mut keys = field.mapping()?;
-                let (file, login) = (keys.optional("file", parse_name), keys.optional("login", parse_name));
+                let file = keys.optional("file", parse_name);
+                let login = keys.optional("login", parse_name);
                 keys.finish();
                 match (file, login) {
                     (Some(id), None) => (SecretKind::File, id),

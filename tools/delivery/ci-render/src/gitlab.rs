@@ -112,7 +112,9 @@ fn render_job(
         pipeline.variables_of(stage).iter().filter(|(name, _)| project_variables.contains(name)),
     ));
     // The runner sets this option only if the shell has it, and would let a failure pass otherwise.
-    setup.extend(stage.script.has_pipe.then(|| "set -o pipefail".to_owned()));
+    if stage.script.has_pipe {
+        setup.push("set -o pipefail".to_owned());
+    }
     let scalars =
         |commands: &[String]| commands.iter().map(|command| command_scalar(command)).collect::<Vec<_>>();
     job_yaml += &render_list("  ", "before_script", &scalars(&setup));

@@ -60,7 +60,8 @@ impl ProjectVariables {
 
     /// Returns the shell commands that check a stage's secrets and give them their names.
     pub(crate) fn import_commands(&self, stage: &Stage) -> Vec<String> {
-        let (mut commands, mut copies) = (Vec::new(), String::new());
+        let mut commands = Vec::new();
+        let mut copies = String::new();
         for secret in &stage.secrets {
             for (name, source) in secret.variables().into_iter().zip(self.sources(secret)) {
                 // The shell's error names the missing variable, and never prints a secret's value.
@@ -73,7 +74,9 @@ impl ProjectVariables {
             }
         }
         // One command, so that all values are read before any is overwritten.
-        commands.extend((!copies.is_empty()).then(|| format!("export{copies}")));
+        if !copies.is_empty() {
+            commands.push(format!("export{copies}"));
+        }
         commands
     }
 }

@@ -98,7 +98,9 @@ impl Renderer<'_> {
                 let openers =
                     group.name.iter().flat_map(|name| [stage_opener(name), "parallel {".to_owned()]);
                 writer.nested(&openers.collect::<Vec<_>>(), |writer| {
-                    group.stages.iter().for_each(|stage| self.write_stage(writer, stage, &producers));
+                    for stage in &group.stages {
+                        self.write_stage(writer, stage, &producers);
+                    }
                 });
                 producers.extend(group.stages.iter().filter(|stage| !stage.artifacts.is_empty()));
             }
@@ -163,7 +165,7 @@ impl Renderer<'_> {
         let pulls = self.pull_steps(stage);
         let has_steps_around =
             self.is_fresh || !stage.services.is_empty() || !pulls.is_empty() || stage.runs_as_root();
-        let agent_image = stage.image.as_ref().filter(|_| !has_steps_around);
+        let agent_image = if has_steps_around { None } else { stage.image.as_ref() };
         if let Some(image) = agent_image {
             writer.nested(&["agent {".to_owned(), "docker {".to_owned()], |writer| {
                 writer.line(&format!("image {}", groovy::quote(image)));
@@ -188,9 +190,13 @@ impl Renderer<'_> {
         writer.block("steps", |writer| {
             if self.is_fresh {
                 writer.line(&self.clean_step);
-                producers.iter().for_each(|producer| writer.line(&unstash_step(producer, stage)));
+                for producer in producers {
+                    writer.line(&unstash_step(producer, stage));
+                }
             }
-            pulls.iter().for_each(|step| writer.line(step));
+            for step in &pulls {
+                writer.line(step);
+            }
             let mut openers = if agent_image.is_none() { self.container_openers(stage) } else { Vec::new() };
             if !stage.secrets.is_empty() {
                 let bindings: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
@@ -225,7 +231,8 @@ impl Renderer<'_> {
             let host = image.parse::<oci::Reference>().ok()?.registry;
             let id = groovy::quote(self.pipeline.pull_credentials.get(&host)?);
             let url = if host == "docker.io" { "index.docker.io/v1/" } else { &host };
-            let (url, image) = (groovy::quote(&format!("https://{url}")), groovy::quote(image));
+            let url = groovy::quote(&format!("https://{url}"));
+let image = groovy::quote(image);
             Some(format!("withDockerRegistry(url: {url}, credentialsId: {id}) {{ script {{ docker.image({image}).pull() }} }}"))
         });
         steps.collect()
@@ -243,12 +250,14 @@ impl Renderer<'_> {
                 .iter()
                 .map(|(name, value)| format!("-e {}", shell_word(&format!("{name}={value}"))))
                 .collect();
-            let (image, options) = (groovy::quote(&service.image), groovy::quote(&options.join(" ")));
+            let image = groovy::quote(&service.image);
+            let options = groovy::quote(&options.join(" "));
             openers.push(format!("docker.image({image}).withRun({options}) {{ service{index} ->"));
             links += &format!(" --link ${{service{index}.id}}:{}", service.host);
         }
         let links = if links.is_empty() { links } else { format!(" + \"{links}\"") };
-        let (image, options) = (groovy::quote(image), groovy::quote(&container_options(stage)));
+        let image = groovy::quote(image);
+        let options = groovy::quote(&container_options(stage));
         openers.push(format!("docker.image({image}).inside({options}{links}) {{"));
         openers
     }
@@ -351,14 +360,15 @@ fn write_when(writer: &mut BlockWriter, stage: &Stage, order: &str) {
                     writer.line("not { buildingTag() }");
                     writer.line("not { changeRequest() }");
                     writer.block("anyOf", |writer| {
-                        stage
-                            .branches
-                            .iter()
-                            .for_each(|pattern| writer.line(&ref_condition("branch", pattern)));
+                        for pattern in &stage.branches {
+                            writer.line(&ref_condition("branch", pattern));
+                        }
                     });
                 });
             }
-            stage.tags.iter().for_each(|pattern| writer.line(&ref_condition("tag", pattern)));
+            for pattern in &stage.tags {
+                writer.line(&ref_condition("tag", pattern));
+            }
         });
     });
 }
@@ -408,7 +418,8 @@ fn ant_includes(paths: &[String]) -> String {
 }
 
 fn credential_binding(secret: &Secret) -> String {
-    let (id, name) = (groovy::quote(&secret.id), &secret.name);
+    let id = groovy::quote(&secret.id);
+    let name = &secret.name;
     match secret.kind {
         SecretKind::Text => format!("string(credentialsId: {id}, variable: '{name}')"),
         SecretKind::File => format!("file(credentialsId: {id}, variable: '{name}')"),

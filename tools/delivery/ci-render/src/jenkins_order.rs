@@ -36,13 +36,20 @@ impl<'a> Order<'a> {
         let is_one_job = refs.len() == 1
             && refs.iter().all(|(_, pattern)| !pattern.contains('*'))
             && !stages().any(Stage::is_unconditional);
-        (self.builds_overlap || !is_one_job).then(|| format!("lock(resource: \"${{{PROJECT}}}/{name}\")"))
+        if self.builds_overlap || !is_one_job {
+            Some(format!("lock(resource: \"${{{PROJECT}}}/{name}\")"))
+        } else {
+            None
+        }
     }
 
     /// Returns the step that ends the older builds which have not yet deployed, if there can be any.
     pub(crate) fn milestone(&self, stage: &Stage) -> Option<String> {
         let mut deployments = self.pipeline.stages().filter(|stage| stage.deployment.is_some());
-        let index = deployments.position(|other| other.name == stage.name).filter(|_| self.builds_overlap)?;
+        if !self.builds_overlap {
+            return None;
+        }
+        let index = deployments.position(|other| other.name == stage.name)?;
         Some(format!("milestone(ordinal: {})", index + 1))
     }
 }
@@ -65,7 +72,8 @@ mod tests {
             ),
         ] {
             let pipeline = crate::document::parse(&format!("stages: [{stage}]")).unwrap();
-            let (order, first) = (Order::new(&pipeline), pipeline.stages().next().unwrap());
+            let order = Order::new(&pipeline);
+            let first = pipeline.stages().next().unwrap();
             let actual =
                 (order.lock(first).is_some(), order.milestone(first).is_some(), order.builds_overlap);
             assert_eq!(actual, (has_lock, has_milestone, has_milestone), "{stage}");

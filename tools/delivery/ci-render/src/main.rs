@@ -181,11 +181,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if is_debugged || stage.script.has_trace && !stage.secrets.is_empty() {
             cli::warn(format!("stage {}: the shell's trace writes secrets to the log", stage.name));
         }
-        stage
-            .script
-            .warnings
-            .iter()
-            .for_each(|warning| cli::warn(format!("stage {}: {warning}", stage.name)));
+        for warning in &stage.script.warnings {
+            cli::warn(format!("stage {}: {warning}", stage.name));
+        }
         let mut words = stage.script.commands.iter().flat_map(|command| command.split_whitespace());
         if words.any(|word| word.trim_end_matches("=true") == "-Dmaven.test.failure.ignore") {
             cli::warn_with_hint(

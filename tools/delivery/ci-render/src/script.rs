@@ -26,10 +26,12 @@ impl Script {
     pub(crate) fn new(items: &[String]) -> Self {
         let source = items.join("\n") + "\n";
         let parsed = app_files::shell_script::parse(&source);
-        let (has_pipe, has_trace) = (has_pipe(&parsed.pipelines), has_trace(&parsed.pipelines));
+        let has_pipe = has_pipe(&parsed.pipelines);
+        let has_trace = has_trace(&parsed.pipelines);
         let mut script = Self { commands: Vec::new(), has_pipe, has_trace, warnings: Vec::new() };
         let mut separators = parsed.separators.iter().peekable();
-        let (mut command, mut offset) = (String::new(), 0);
+        let mut command = String::new();
+        let mut offset = 0;
         for (index, item) in items.iter().enumerate() {
             let mut is_complete = false;
             for character in item.chars().chain(['\n']) {
@@ -118,8 +120,10 @@ fn condition_warning(separator: &Separator, pipelines: &[Pipeline]) -> Option<St
         (is_test(first) || is_lookup).then_some("fails the stage; use `if` for a condition")?
     } else {
         let is_condition = separator.bypasses_errexit && is_test(first) && !ends_with_exit(list);
-        is_condition
-            .then_some("does not fail the stage; use `if` for a condition, or the test alone to fail")?
+        if !is_condition {
+            return None;
+        }
+        "does not fail the stage; use `if` for a condition, or the test alone to fail"
     };
     Some(format!("line {} of `run`: a false test before && {effect}", first.line))
 }
@@ -145,7 +149,7 @@ fn has_trace(pipelines: &[Pipeline]) -> bool {
 pub(crate) fn export<'a>(variables: impl Iterator<Item = &'a Variable>) -> Option<String> {
     let assignments: String =
         variables.map(|(name, value)| format!(" {name}={}", values::quoting::shell_word(value))).collect();
-    (!assignments.is_empty()).then(|| format!("export{assignments}"))
+    if assignments.is_empty() { None } else { Some(format!("export{assignments}")) }
 }
 
 #[cfg(test)]

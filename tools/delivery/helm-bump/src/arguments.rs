@@ -10,7 +10,8 @@ const INCOMPLETE_MESSAGE: &str = "it is incomplete: is a variable unset?";
 
 pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
     // An equals sign in brackets belongs to the path, as in `containers[name=api].image`.
-    let (mut is_escaped, mut is_in_brackets) = (false, false);
+    let mut is_escaped = false;
+    let mut is_in_brackets = false;
     let index = text.find(|character| {
         match character {
             _ if std::mem::take(&mut is_escaped) => {}

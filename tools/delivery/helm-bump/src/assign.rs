@@ -22,8 +22,10 @@ impl Assignment {
     /// Refuses a text that is the likely result of an unset variable. `old` is the value that it replaces.
     pub(crate) fn check(&self, old: Option<&str>) -> cli::Result<()> {
         let Self { path, new_value, is_literal } = self;
+        if *is_literal {
+            return Ok(());
+        }
         let reason = match new_value.trim() {
-            _ if *is_literal => return Ok(()),
             "" if !unset::selects_release(path, old) => return Ok(()),
             "" => "the value is empty".to_owned(),
             _ if unset::lacks_part(path, old, new_value) => format!("`{new_value}` is incomplete"),
@@ -49,7 +51,7 @@ impl Assignment {
         let (first, rest) = digits.split_at(1);
         let mantissa = format!("{first}.{rest}");
         let mantissa = mantissa.trim_end_matches('0').trim_end_matches('.');
-        (rest.len() >= 6).then(|| format!("{mantissa}e+{:02}", rest.len()))
+        if rest.len() >= 6 { Some(format!("{mantissa}e+{:02}", rest.len())) } else { None }
     }
 
     /// Sets the value in each document that has it, and returns whether any has.

@@ -81,8 +81,13 @@ impl Change {
     }
 
     pub(crate) fn report(&self, files: &[EditedFile], out: &mut Out) -> cli::Result<()> {
-        files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
-        self.logs.iter().try_for_each(|(_, log)| log.report(out))
+        for file in files.iter().filter(|file| file.is_changed()) {
+            file.report(out)?;
+        }
+        for (_, log) in &self.logs {
+            log.report(out)?;
+        }
+        Ok(())
     }
 
     /// Writes all files or none. The logs are put in place first, so that a killed run loses no withdrawal.

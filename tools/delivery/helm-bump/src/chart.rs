@@ -56,7 +56,8 @@ pub(crate) fn edit_charts(
         return Err(Error::invalid("reading arguments", reason));
     }
     let selects_all = charts.len() == 1 || !files.iter().any(|file| file.is_matched);
-    let (mut is_selected, mut has_changes) = (vec![selects_all; files.len()], vec![false; files.len()]);
+    let mut is_selected = vec![selects_all; files.len()];
+    let mut has_changes = vec![false; files.len()];
     for file in files.iter().filter(|file| file.is_matched) {
         let Some(chart) = find_owner(files, &charts, file) else {
             let reason = format!("{} belongs to none of the charts among the files", file.name);
@@ -69,14 +70,19 @@ pub(crate) fn edit_charts(
     }
     for index in charts {
         let chart = &mut files[index];
-        if let Some(version) = edits.app_version.filter(|_| is_selected[index]) {
+        if let Some(version) = edits.app_version
+            && is_selected[index]
+        {
             set_app_version(chart, version)?;
         }
         // New quotes alone are no new release.
         let is_due = has_changes[index]
             || chart.changed_values.iter().any(|value| value.before.as_ref() != Some(&value.after))
             || pending::has_pending_bump(&chart.name, &chart.original_text);
-        if let Some(bump) = edits.bump.filter(|_| is_due && !is_keeping_version) {
+        if is_due
+            && !is_keeping_version
+            && let Some(bump) = edits.bump
+        {
             bump_chart(chart, bump)?;
         }
     }
@@ -89,9 +95,11 @@ fn find_owner(files: &[EditedFile], charts: &[usize], file: &EditedFile) -> Opti
     let Some(path) = &file.path else { return charts.first().copied() };
     let containing_charts = charts.iter().filter_map(|index| {
         let directory = files[*index].path.as_ref()?.parent()?;
-        path.starts_with(directory).then(|| (directory.components().count(), *index))
+        if path.starts_with(directory) { Some((directory.components().count(), *index)) } else { None }
     });
-    let only_chart = || (charts.len() == 1 && !path.with_file_name("Chart.yaml").exists()).then(|| charts[0]);
+    let only_chart = || {
+        if charts.len() == 1 && !path.with_file_name("Chart.yaml").exists() { Some(charts[0]) } else { None }
+    };
     containing_charts.max().map(|(_, index)| index).or_else(only_chart)
 }
 

@@ -215,7 +215,9 @@ impl<'a> Environment<'a> {
                 return Ok(Answer::No);
             }
             // The release that is replaced is the target of a rollback, and may be older than its log.
-            if let Some(replaced) = self.history.running().filter(|_| action != Action::Restored) {
+            if let Some(replaced) = self.history.running()
+                && action != Action::Restored
+            {
                 published.retain(&releases::reference(&self.image, replaced)?);
             }
             published.retain(&image);

@@ -77,7 +77,8 @@ impl<'a> Branch<'a> {
         let tips = repository.former_tips(&tip)?;
         let ids: Vec<_> = tips.iter().map(|commit| commit.id.clone()).collect();
         let paths = [&logs[..], &own, &chart].concat();
-        let (mut commits, mut log_sizes) = (Vec::new(), Vec::new());
+        let mut commits = Vec::new();
+        let mut log_sizes = Vec::new();
         let mut before = vec![None; paths.len()];
         for (commit, blobs) in tips.into_iter().zip(repository.blobs(&ids, &paths)?) {
             if blobs != before {
@@ -86,7 +87,10 @@ impl<'a> Branch<'a> {
                 before = blobs;
             }
         }
-        Ok((!commits.is_empty()).then_some(Self { repository, file, own, chart, logs, commits, log_sizes }))
+        if commits.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Self { repository, file, own, chart, logs, commits, log_sizes }))
     }
 
     /// Returns what has run, with the withdrawals of the working tree's `log` and those that it has lost or never had.
@@ -139,7 +143,8 @@ impl<'a> Branch<'a> {
                     releases.insert(key.clone(), self.release_in(&texts, helm, &images)?);
                 }
                 if let Some(release) = releases[&key].clone() {
-                    let (time, commit) = (Some(commit.time.clone()), Some(commit.id.clone()));
+                    let time = Some(commit.time.clone());
+                    let commit = Some(commit.id.clone());
                     add(&mut ran, Deployment { release, time, commit });
                 }
             }
@@ -225,7 +230,9 @@ impl<'a> Branch<'a> {
             }
             let before = self.commits.iter().take_while(|other| other.id != commit).last();
             let earlier = before.map(|before| self.log_at(&before.id)).transpose()?.unwrap_or_default();
-            moved_back.left.iter().for_each(|name| timeline.recover(name, &earlier, time.as_deref()));
+            for name in &moved_back.left {
+                timeline.recover(name, &earlier, time.as_deref());
+            }
         }
         Ok(())
     }

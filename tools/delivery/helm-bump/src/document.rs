@@ -17,7 +17,8 @@ pub(crate) struct Documents<'t> {
 impl<'t> Documents<'t> {
     pub(crate) fn parse(text: &'t str) -> Result<Self, yaml::edit::Error> {
         let stream = Stream::parse(text)?;
-        let (mut expanded_roots, mut unread_lines) = (Vec::new(), Vec::new());
+        let mut expanded_roots = Vec::new();
+        let mut unread_lines = Vec::new();
         if stream.documents.iter().any(|document| has_inline_values(&document.root, "")) {
             expanded_roots = stream.documents.iter().map(|document| document.root.clone()).collect();
             for root in &mut expanded_roots {

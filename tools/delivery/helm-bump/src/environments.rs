@@ -21,7 +21,8 @@ type Layers = Vec<PathBuf>;
 
 /// Returns the YAML files in and below a directory, without hidden ones and the directories of these names.
 pub(crate) fn yaml_files(directory: &Path, skipped_directories: &[&str]) -> Vec<PathBuf> {
-    let (mut files, mut directories) = (Vec::new(), vec![directory.to_owned()]);
+    let mut files = Vec::new();
+    let mut directories = vec![directory.to_owned()];
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();

@@ -119,7 +119,9 @@ impl EditedFile {
 
     /// Emits a record for each changed value, and one for the file.
     pub(crate) fn report(&self, out: &mut Out) -> cli::Result<()> {
-        self.changed_values.iter().try_for_each(|value| out.emit(value))?;
+        for value in &self.changed_values {
+            out.emit(value)?;
+        }
         out.emit(&file_transaction::text_change(&self.name, &self.original_text, &self.edited_text))
     }
 
@@ -165,11 +167,14 @@ pub(crate) fn write_all(
     }
 
     if is_bump {
-        let mut bumped_charts = charts.iter().filter(|chart| chart.is_changed());
-        bumped_charts
-            .try_for_each(|chart| pending::record_pending_bump(&chart.name, &chart.original_text))?;
+        let bumped_charts = charts.iter().filter(|chart| chart.is_changed());
+        for chart in bumped_charts {
+            pending::record_pending_bump(&chart.name, &chart.original_text)?;
+        }
     }
-    staged.into_iter().try_for_each(|staged| staged.file.commit().context(staged.context))?;
+    for staged in staged {
+        staged.file.commit().context(staged.context)?;
+    }
     if is_bump {
         charts.iter().try_for_each(|chart| pending::clear_pending_bump(&chart.name))
     } else {

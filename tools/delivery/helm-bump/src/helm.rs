@@ -130,12 +130,10 @@ impl Helm {
         let defaults = overrides.get(&defaults_path).cloned().unwrap_or_else(read_defaults);
         let name = file.path.as_ref().and_then(|path| path.file_name()).unwrap_or_default().to_string_lossy();
         let is_declared = self.chart_directory.is_some() || name.contains("values");
-        is_values_file(file.body(), &defaults, is_declared).then_some(Chart {
-            helm: self,
-            directory,
-            overrides,
-            defaults: Some(defaults),
-        })
+        if !is_values_file(file.body(), &defaults, is_declared) {
+            return None;
+        }
+        Some(Chart { helm: self, directory, overrides, defaults: Some(defaults) })
     }
 }
 
@@ -177,7 +175,8 @@ impl Chart<'_> {
         if !["templates", "charts"].iter().any(|name| self.directory.join(name).is_dir()) {
             return Err(RenderError::NotAttempted("the chart has no templates"));
         }
-        let (mut overrides, mut values) = (self.overrides.clone(), self.helm.extra_values.clone());
+        let mut overrides = self.overrides.clone();
+        let mut values = self.helm.extra_values.clone();
         let values_template = format!("{VALUES_PREFIX}{{{{ toJson .Values }}}}\n");
         overrides.insert(self.directory.join("templates/helm-bump-values.yaml"), values_template.into());
         if self.defaults.is_some() {
@@ -222,7 +221,8 @@ impl Chart<'_> {
 
     /// Returns the text of the chart's own templates. Those that cannot be read are left out.
     pub(crate) fn read_templates(&self) -> String {
-        let (mut text, mut directories) = (String::new(), vec![self.directory.join("templates")]);
+        let mut text = String::new();
+        let mut directories = vec![self.directory.join("templates")];
         while let Some(directory) = directories.pop() {
             for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

@@ -34,7 +34,8 @@ impl History {
         helm: &Helm,
         image: &Reference,
     ) -> cli::Result<Self> {
-        let (name, log) = (image_name(image), LogFile::read(file)?.log);
+        let name = image_name(image);
+        let log = LogFile::read(file)?.log;
         let in_file = releases::unique_release(file, helm, &Overrides::new(), image)?;
         let repository = file.path.as_deref().and_then(Repository::containing);
         let is_shallow = repository.as_ref().map(Repository::is_shallow).transpose()? == Some(true);
@@ -91,7 +92,8 @@ impl History {
 
     /// Returns a record for each release, the running one last.
     pub(crate) fn records(&self, template: &ChartImage) -> Vec<ChartImage> {
-        let (ran, withdrawals) = (self.timeline.ran(), self.timeline.withdrawals());
+        let ran = self.timeline.ran();
+        let withdrawals = self.timeline.withdrawals();
         // A person may withdraw a release that the environment has never had.
         let never_ran = withdrawals
             .iter()

@@ -188,7 +188,10 @@ impl Updater<'_> {
     }
 
     pub(crate) fn check_pins(&self, places: &[Place]) -> cli::Result<()> {
-        places.iter().try_for_each(|place| place.check_pins(&self.file.name, self.request.image))
+        for place in places {
+            place.check_pins(&self.file.name, self.request.image)?;
+        }
+        Ok(())
     }
 
     /// Fails if a tag is an alias of a value that may belong to something else.
@@ -223,7 +226,8 @@ impl Updater<'_> {
     }
 
     fn keyless_error(&self, place: &Place) -> Error {
-        let (image, path) = (self.request.image, &place.section.path);
+        let image = self.request.image;
+        let path = &place.section.path;
         let reason = if place.is_in_file() {
             format!("{path} has {} without a tag", image_name(image))
         } else {

@@ -42,7 +42,7 @@ pub(crate) fn classify(key: &str) -> Option<(Role, String)> {
     if role == Role::Name && !stem.is_empty() && !stem.ends_with("image") {
         return None;
     }
-    Some((role, stem.strip_suffix("image").unwrap_or(stem).to_owned()))
+    Some((role, stem.trim_suffix("image").to_owned()))
 }
 
 pub(crate) fn role(key: &str) -> Option<Role> {

@@ -56,8 +56,10 @@ struct Finder<'v, 'i> {
 impl<'v> Finder<'v, '_> {
     fn kustomize_place(&self) -> Option<Place<'v>> {
         let key = ["newName", "name"].into_iter().find(|key| !self.section.text(key).is_empty())?;
-        is_same_repository(self.section.text(key), self.image)
-            .then(|| Place::split(self.values, self.section, Some(key), "newTag"))
+        if !is_same_repository(self.section.text(key), self.image) {
+            return None;
+        }
+        Some(Place::split(self.values, self.section, Some(key), "newTag"))
     }
 
     /// Returns the place of a component that has its own tag, and takes its name from `global.image`.
@@ -66,7 +68,10 @@ impl<'v> Finder<'v, '_> {
             && self.section.scalars.get("repository").is_some_and(|name| name.text.is_empty())
             && self.section.text("name").is_empty()
             && !self.section.text("tag").is_empty();
-        let global_path = inherits_name.then(|| Path::default().join_key("global").join_key("image"))?;
+        if !inherits_name {
+            return None;
+        }
+        let global_path = Path::default().join_key("global").join_key("image");
         Self { section: self.values.section(&global_path)?, ..*self }.place_at("repository")?;
         Some(Place::split(self.values, self.section, None, "tag"))
     }
@@ -101,7 +106,7 @@ impl<'v> Finder<'v, '_> {
             return None;
         }
         let names_image = role != Role::Name || key != "name" || section.is_about_images();
-        let version_key = || self.sibling(Role::Version, &family).filter(|_| names_image);
+        let version_key = || if names_image { self.sibling(Role::Version, &family) } else { None };
         let combined = || Place::combined(values, section, key);
         let split = |tag_key: &str| Place::split(values, section, Some(key), tag_key);
         // A name that includes its version does not use a sibling tag.
@@ -115,7 +120,7 @@ impl<'v> Finder<'v, '_> {
         if role == Role::Image && !has_digest_key && (is_listed || !section.is_about_images()) {
             return Some(combined());
         }
-        (family.is_empty() && (names_image || has_digest_key)).then(|| split("tag"))
+        if family.is_empty() && (names_image || has_digest_key) { Some(split("tag")) } else { None }
     }
 
     /// Returns the key of this role for the same image. `imageTag` is preferred to `tag`.

@@ -403,9 +403,11 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Edit { edits, file } => {
-            edit(edits, &edits.images, vec![EditedFile::read(file)?], &edits.chart.helm(edits.render)?)?
-                .iter()
-                .try_for_each(|file| out.write(file.edited_text.as_bytes()))?;
+            for file in
+                &edit(edits, &edits.images, vec![EditedFile::read(file)?], &edits.chart.helm(edits.render)?)?
+            {
+                out.write(file.edited_text.as_bytes())?;
+            }
             Ok(Answer::Yes)
         }
         Command::Plan(args) => {
@@ -422,7 +424,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Get { image, chart, file } => {
             let versions =
                 releases::in_effect(&EditedFile::read(file)?, &chart.helm(RenderMode::Auto)?, image)?;
-            versions.iter().try_for_each(|version| out.emit(version))?;
+            for version in &versions {
+                out.emit(version)?;
+            }
             Ok(Answer::Yes)
         }
         Command::History { image, chart, file } => {
@@ -434,7 +438,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 history.require_complete(&file)?;
             }
             history.warn_if_incomplete();
-            history.records(&running).iter().try_for_each(|release| out.emit(release))?;
+            for release in &history.records(&running) {
+                out.emit(release)?;
+            }
             Ok(Answer::Yes)
         }
         Command::Status(args) => status::run(args, out),
@@ -460,8 +466,13 @@ fn edit_and_record(args: &ApplyArgs, change: &mut Change) -> cli::Result<Option<
     }
 
     let files = edit(edits, &images, files, &helm)?;
-    images.iter().try_for_each(|image| environments::check_others(&files, &helm, image))?;
-    Ok(deploy::record_edits(change, &files, &edits.chart, &helm, &images)?.then_some(files))
+    for image in &images {
+        environments::check_others(&files, &helm, image)?;
+    }
+    if !deploy::record_edits(change, &files, &edits.chart, &helm, &images)? {
+        return Ok(None);
+    }
+    Ok(Some(files))
 }
 
 /// Applies the edits in memory.

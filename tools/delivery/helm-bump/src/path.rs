@@ -35,7 +35,9 @@ impl FromStr for Path {
         let invalid_error = || {
             format!("`{text}` is not a path such as image.tag, hosts[0].name or containers[name=api].image")
         };
-        let (mut steps, mut key, mut chars) = (Vec::new(), String::new(), text.chars());
+        let mut steps = Vec::new();
+        let mut key = String::new();
+        let mut chars = text.chars();
         // True at the start and after a dot, where a key is being read or must follow.
         let mut expects_key = true;
         while let Some(c) = chars.next() {

@@ -216,10 +216,11 @@ impl<'v> Place<'v> {
     fn assignments(&self, image: &Reference, style: DigestStyle) -> Vec<(&str, String)> {
         let digest = image.digest.as_ref().map(oci::Digest::as_str);
         let digest_assignment = digest.and_then(|digest| self.digest_assignment(digest, style));
-        let digest_suffix = digest.filter(|_| digest_assignment.is_none()).map(|digest| format!("@{digest}"));
+        let digest_suffix =
+            if digest_assignment.is_none() { digest.map(|digest| format!("@{digest}")) } else { None };
         let tag = image.tag.as_deref().map(|tag| {
             let (prefix, suffix) = &self.affixes;
-            tag.strip_prefix(prefix).and_then(|tag| tag.strip_suffix(suffix)).unwrap_or(tag)
+            tag.strip_circumfix(prefix, suffix).unwrap_or(tag)
         });
         let text = if self.is_combined {
             // The name keeps its spelling.
@@ -244,7 +245,8 @@ pub(crate) fn write(
     style: DigestStyle,
 ) -> cli::Result<EditedFile> {
     let mut editor = Editor::new(&file.name, &documents.stream);
-    let (mut written_offsets, mut missing_keys) = (HashSet::new(), Vec::new());
+    let mut written_offsets = HashSet::new();
+    let mut missing_keys = Vec::new();
     for place in places {
         for (key, text) in place.assignments(image, style) {
             match place.section.scalars.get(key).and_then(|scalar| scalar.node.as_ref()) {

@@ -36,14 +36,22 @@ pub(crate) fn edit_files(
     chart_edits: ChartEdits,
     helm: &Helm,
 ) -> cli::Result<()> {
-    edits.assignments.iter().try_for_each(|assignment| assignment.check(None))?;
+    for assignment in &edits.assignments {
+        assignment.check(None)?;
+    }
     let names: Vec<_> = files.iter().map(|file| file.name.as_str()).collect();
     let planner = Planner { context: format!("looking in {}", names.join(", ")), edits, chart_edits, helm };
     let sets_chart_version = planner.set_values(files)?;
     edits.assignments.iter().for_each(Assignment::warn_if_empty);
-    edits.assignments.iter().try_for_each(|assignment| planner.quote_long_number(files, assignment))?;
-    edits.policies.iter().try_for_each(|policy| planner.set_policy(files, policy))?;
-    edits.images.iter().try_for_each(|image| planner.set_image(files, image))?;
+    for assignment in &edits.assignments {
+        planner.quote_long_number(files, assignment)?;
+    }
+    for policy in &edits.policies {
+        planner.set_policy(files, policy)?;
+    }
+    for image in &edits.images {
+        planner.set_image(files, image)?;
+    }
     chart::edit_charts(files, chart_edits, sets_chart_version)?;
     for file in files.iter().filter(|file| file.is_changed()) {
         file.check_conflicts()?;
@@ -80,7 +88,8 @@ impl Planner<'_> {
                 let mut has_match = false;
                 for (assignment, is_matched) in self.edits.assignments.iter().zip(&mut is_matched) {
                     if assignment.apply(editor, documents, options)? {
-                        (*is_matched, has_match) = (true, true);
+                        *is_matched = true;
+                        has_match = true;
                     }
                 }
                 Ok(has_match)
@@ -98,7 +107,8 @@ impl Planner<'_> {
             let mut is_matched = false;
             for chart in files.iter_mut().filter(|file| file.is_chart && is_for_charts) {
                 if chart.edit(|editor, documents| assignment.apply(editor, documents, options))? {
-                    (chart.is_matched, is_matched) = (true, true);
+                    chart.is_matched = true;
+                    is_matched = true;
                 }
             }
             let file = &mut files[first_values_file.unwrap_or(0)];
@@ -123,7 +133,8 @@ impl Planner<'_> {
     /// Quotes a long number in the files whose chart would print it with an exponent.
     fn quote_long_number(&self, files: &mut [EditedFile], assignment: &Assignment) -> cli::Result<()> {
         let Some(exponent_form) = assignment.exponent_form() else { return Ok(()) };
-        let (overrides, field) = (self.overrides(files)?, assignment.path.to_string());
+        let overrides = self.overrides(files)?;
+        let field = assignment.path.to_string();
         for file in
             files.iter_mut().filter(|file| file.changed_values.iter().any(|value| value.field == field))
         {
@@ -143,7 +154,8 @@ impl Planner<'_> {
         let mut is_matched = false;
         for file in files {
             if file.edit(|editor, _| policy.apply(editor))? {
-                (file.is_matched, is_matched) = (true, true);
+                file.is_matched = true;
+                is_matched = true;
             }
         }
         let reason = format!("no comment marks a value for the policy {}", policy.name);
@@ -158,7 +170,8 @@ impl Planner<'_> {
             let defaults_path = files[*index].path.as_ref().filter(|path| path.ends_with("values.yaml"));
             Reverse(defaults_path.map(|path| path.components().count()))
         });
-        let (mut overrides, mut errors) = (self.overrides(files)?, Vec::new());
+        let mut overrides = self.overrides(files)?;
+        let mut errors = Vec::new();
         for overrides_defaults in [false, true] {
             let request = ImageRequest {
                 image,
@@ -175,7 +188,8 @@ impl Planner<'_> {
                 match image::update(file, self.helm.find_chart(file, &overrides).as_ref(), request)? {
                     Outcome::Updated(edited) => {
                         overrides.extend(edited.path.clone().zip(Some(edited.edited_text.clone())));
-                        (*file, is_matched) = (edited, true);
+                        *file = edited;
+                        is_matched = true;
                     }
                     Outcome::NoKey(error) => errors.push(error),
                     Outcome::NotFound => {}
@@ -205,7 +219,9 @@ impl Planner<'_> {
     fn overrides(&self, files: &[EditedFile]) -> cli::Result<Overrides> {
         let mut overrides = Overrides::new();
         for mut file in files.iter().cloned() {
-            if let Some(version) = self.chart_edits.app_version.filter(|_| file.is_chart) {
+            if file.is_chart
+                && let Some(version) = self.chart_edits.app_version
+            {
                 chart::set_app_version(&mut file, version)?;
             }
             overrides.extend(file.path.zip(Some(file.edited_text)));
@@ -235,7 +251,8 @@ fn warn_about_pins(file: &EditedFile) -> cli::Result<()> {
         for section in &values.sections {
             for (key, scalar) in section.scalars.iter().filter(|(key, _)| key::role(key) == Some(Role::Tag)) {
                 let is_changed = scalar.node.as_ref().is_some_and(|(_, node)| tag_lines.contains(&node.line));
-                if let Some(pin) = Place::split(&values, section, None, key).pin_path().filter(|_| is_changed)
+                if let Some(pin) = Place::split(&values, section, None, key).pin_path()
+                    && is_changed
                 {
                     let message =
                         format!("{}: {pin} pins the old image, so the new tag has no effect", file.name);

@@ -20,7 +20,8 @@ impl Policy {
     /// Sets the marked values, and returns whether the file has any.
     pub(crate) fn apply(&self, editor: &mut Editor) -> cli::Result<bool> {
         let (name, tag, digest) = Reference::split(&self.image);
-        let (stream, mut is_matched) = (editor.stream, false);
+        let stream = editor.stream;
+        let mut is_matched = false;
         for document in &stream.documents {
             for (path, node, field) in find_marked(stream, &document.root, &self.name) {
                 let new_value = match field {

@@ -90,10 +90,11 @@ fn find_optional_tags<'v>(chart: &Chart, values: &'v Values<'v>) -> Vec<Place<'v
         .collect();
     let to_place = |path: &str| {
         let path: Path = path.parse().ok()?;
-        let (section, key) = (values.section(&path.parent()?)?, path.last_key()?);
+        let section = values.section(&path.parent()?)?;
+        let key = path.last_key()?;
         let is_tag = key::role(key) == Some(Role::Tag) || key == "version" && section.is_about_images();
         let is_candidate = section.scalars.contains_key(key) || key == "tag" && is_image(section);
-        (is_tag && !is_candidate).then(|| Place::split(values, section, None, key))
+        if is_tag && !is_candidate { Some(Place::split(values, section, None, key)) } else { None }
     };
     paths.into_iter().filter_map(to_place).collect()
 }

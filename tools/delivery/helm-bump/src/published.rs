@@ -86,7 +86,8 @@ fn keys_of_repository(file: &EditedFile, image: &Reference) -> cli::Result<Optio
     else {
         return Ok(None);
     };
-    let (context, name) = (format!("reading {KEYS_FILE}"), image_name(image));
+    let context = format!("reading {KEYS_FILE}");
+    let name = image_name(image);
     let content = files::read(&path, MAX_KEYS_BYTES).context(&context)?;
     if pki::trusted_keys::is_declared_unsigned(&content, &name).context(&context)? {
         return Ok(None);

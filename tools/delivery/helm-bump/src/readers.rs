@@ -53,6 +53,8 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
 pub(crate) fn rejects_top_level_key<'n>(root: &'n Node, path: &Path) -> Option<&'n str> {
     let kind = root.get("apiVersion").and(root.get("kind")).and_then(Node::text)?;
     let is_known = path.starts_with_any(&["spec", "metadata"]);
-    (["Application", "ApplicationSet", "HelmRelease", "HelmChart"].contains(&kind) && !is_known)
-        .then_some(kind)
+    if !["Application", "ApplicationSet", "HelmRelease", "HelmChart"].contains(&kind) || is_known {
+        return None;
+    }
+    Some(kind)
 }

@@ -60,8 +60,13 @@ impl RenderedImage {
 impl fmt::Display for RenderedImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
-        self.tag.iter().try_for_each(|tag| write!(f, ":{tag}"))?;
-        self.digest.iter().try_for_each(|digest| write!(f, "@{digest}"))
+        if let Some(tag) = &self.tag {
+            write!(f, ":{tag}")?;
+        }
+        if let Some(digest) = &self.digest {
+            write!(f, "@{digest}")?;
+        }
+        Ok(())
     }
 }
 
@@ -118,7 +123,8 @@ impl Rendering {
         name: &str,
         requested: &Reference,
     ) -> Option<&RenderedImage> {
-        let (uses, old_uses) = (self.uses(name), before.uses(name));
+        let uses = self.uses(name);
+        let old_uses = before.uses(name);
         let (version, variant) = split_variant(requested.tag.as_deref());
         let had_variant =
             |variant| old_uses.iter().any(|image| split_variant(image.tag.as_deref()).1 == variant);

@@ -53,7 +53,8 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
     }
     let published = Published::new(&args.registries, None, false)?;
     let mut reporter = Reporter { published, silent_registries: BTreeSet::new() };
-    let (mut has_releases, mut answer) = (false, Answer::Yes);
+    let mut has_releases = false;
+    let mut answer = Answer::Yes;
     for file in &files {
         for image in &images {
             let chart = helm.find_chart(file, &crate::helm::Overrides::new());
@@ -119,7 +120,8 @@ impl Reporter {
         running: &Release,
         history: &History,
     ) -> cli::Result<ChartRelease> {
-        let (mut earlier, mut missing) = (Vec::<&Release>::new(), Vec::new());
+        let mut earlier = Vec::<&Release>::new();
+        let mut missing = Vec::new();
         if self.is_missing(image, running)? {
             missing.push(running.to_string());
         }
@@ -149,7 +151,7 @@ impl Reporter {
                 .iter()
                 .map(|withdrawal| withdrawal.name.to_string())
                 .collect(),
-            missing: (!self.silent_registries.contains(&image.registry)).then_some(missing),
+            missing: if self.silent_registries.contains(&image.registry) { None } else { Some(missing) },
             digest: running.digest.clone(),
         })
     }

@@ -64,7 +64,8 @@ impl<'n> Values<'n> {
     /// Returns the trees of a document: its own over the chart's `defaults`, and one for each scope.
     pub(crate) fn from_document(document: usize, root: &'n Node, defaults: Option<&'n Node>) -> Vec<Self> {
         let new_tree = |scope| Self { document, scope, sections: Vec::new(), indices: HashMap::new() };
-        let (scopes, no_paths) = (scope::all_scopes(root), HashSet::new());
+        let scopes = scope::all_scopes(root);
+        let no_paths = HashSet::new();
         let mut own_tree = new_tree(None);
         if let Some(defaults) = defaults {
             let layer =
@@ -114,7 +115,7 @@ impl<'n> Values<'n> {
         }
         let section = self.section_mut(path);
         section.is_list = is_list;
-        section.node = layer.is_editable.then_some(node);
+        section.node = if layer.is_editable { Some(node) } else { None };
         let merged_mappings = find_merged_mappings(layer.anchors, node).into_iter().rev();
         let inherited = merged_mappings.flat_map(children).map(|child| (child, false));
         for ((step, child), is_own) in inherited.chain(children(node).map(|child| (child, layer.is_editable)))
@@ -132,9 +133,13 @@ impl<'n> Values<'n> {
                 Step::Index(index) => index.to_string(),
                 Step::Key(key) | Step::Selector(_, key) => key,
             };
-            section.scalars.insert(key, Scalar { text, origin, node: is_own.then_some((child_path, child)) });
+            section.scalars.insert(
+                key,
+                Scalar { text, origin, node: if is_own { Some((child_path, child)) } else { None } },
+            );
         }
-        let unused_source = scope::has_unused_source(node).then(|| Step::Key("source".into()));
+        let unused_source =
+            if scope::has_unused_source(node) { Some(Step::Key("source".into())) } else { None };
         for (step, child) in children(node).filter(|(_, child)| child.text().is_none()) {
             if unused_source.as_ref() != Some(&step)
                 && !layer.excluded_paths.contains(&own_path.join(step.clone()))
@@ -202,7 +207,7 @@ impl<'n> Section<'n> {
         let lines_after = (last_line + 1..=stream.line_count()).take_while(is_comment_or_blank);
         lines_before.chain(first_key.line..=last_line).chain(lines_after).any(|line| {
             let Some((before, comment)) = stream.line_text(line).split_once('#') else { return false };
-            let comment = comment.strip_prefix(' ').unwrap_or(comment);
+            let comment = comment.trim_prefix(' ');
             before.len() == indent && comment.strip_prefix(key).is_some_and(|rest| rest.starts_with(':'))
         })
     }
@@ -233,7 +238,8 @@ fn collect_anchors(root: &Node) -> Anchors<'_> {
 
 /// Returns the mappings that merge keys (`<<: *name`) add to a mapping, in the order of their precedence.
 fn find_merged_mappings<'n>(anchors: &Anchors<'n>, node: &'n Node) -> Vec<&'n Node> {
-    let (mut mappings, mut stack) = (Vec::new(), vec![node]);
+    let mut mappings = Vec::new();
+    let mut stack = vec![node];
     while let Some(mapping) = stack.pop().filter(|_| mappings.len() <= MAX_MERGED_MAPPINGS) {
         mappings.push(mapping);
         let sources =

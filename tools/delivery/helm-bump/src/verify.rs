@@ -63,10 +63,12 @@ impl Verifier<'_> {
         let is_new =
             |place: &&Place| probed_places.iter().all(|probed| probed.identity() != place.identity());
         all_places.extend(known_places.iter().filter(|_| request.all_occurrences).filter(is_new).cloned());
-        for places in [&all_places, &probed_places].into_iter().filter(|_| !probed_places.is_empty()) {
-            match self.try_places(places, &name)? {
-                Ok(outcome) => return Ok(outcome),
-                Err(reason) => rejection = reason,
+        if !probed_places.is_empty() {
+            for places in [&all_places, &probed_places] {
+                match self.try_places(places, &name)? {
+                    Ok(outcome) => return Ok(outcome),
+                    Err(reason) => rejection = reason,
+                }
             }
         }
         self.updater.check_pins(&probed_places)?;
@@ -114,15 +116,15 @@ impl Verifier<'_> {
     /// Returns the name under which the chart renders the image. A mirror's name counts if the values have the image.
     fn rendered_name(&self, has_places: bool) -> Option<String> {
         let image = self.updater.request.image;
-        let (name, path) =
-            (image_name(image), format!("/{}", image.repository.trim_start_matches("library/")));
+        let name = image_name(image);
+        let path = format!("/{}", image.repository.trim_start_matches("library/"));
         let names = || self.before.images.iter().map(|image| &image.name);
         let find_mirror = || {
             let mirror = names().find(|other| has_places && other.ends_with(&path))?;
             // Unless a global setting names that registry, it is another image.
             let prefix = mirror.split('/').next()?;
             let values: serde_json::Value = serde_json::from_str(self.before.values()).ok()?;
-            values["global"].to_string().contains(prefix).then_some(mirror)
+            if values["global"].to_string().contains(prefix) { Some(mirror) } else { None }
         };
         names().find(|other| **other == name).or_else(find_mirror).cloned()
     }

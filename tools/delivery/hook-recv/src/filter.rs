@@ -79,7 +79,7 @@ fn matches_ref(pattern: &Pattern, full_ref: &str) -> bool {
     }
     // Protecting the branch `main` does not stop anyone from pushing a tag `main`.
     let has_wildcard = pattern.as_str().contains(['*', '?', '[']);
-    let tag = full_ref.strip_prefix("refs/tags/").filter(|_| has_wildcard);
+    let tag = if has_wildcard { full_ref.strip_prefix("refs/tags/") } else { None };
     full_ref.strip_prefix("refs/heads/").or(tag).is_some_and(|name| pattern.matches(name))
 }
 

@@ -114,7 +114,8 @@ impl Receiver {
         stop: &StopSignal,
     ) -> cli::Result<()> {
         let listener = TcpListener::from_std(listener).context("listening")?;
-        let (receiver, connection_permits) = (Arc::new(self), Arc::new(Semaphore::new(max_connections)));
+        let receiver = Arc::new(self);
+        let connection_permits = Arc::new(Semaphore::new(max_connections));
         let graceful = GracefulShutdown::new();
         loop {
             let next_connection = async {
@@ -125,7 +126,9 @@ impl Receiver {
             let Some((permit, accepted)) = until_stopped(stop, next_connection).await else { break };
             match accepted {
                 Ok((stream, peer)) => {
-                    let (receiver, tls, watcher) = (Arc::clone(&receiver), tls.clone(), graceful.watcher());
+                    let receiver = Arc::clone(&receiver);
+                    let tls = tls.clone();
+                    let watcher = graceful.watcher();
                     tokio::spawn(async move {
                         receiver.serve(stream, peer, tls, watcher).await;
                         drop(permit);
@@ -332,7 +335,8 @@ impl RejectionLog {
         } else {
             format!("; {suppressed_count} more were refused since the last message")
         };
-        (*last_logged_at, *suppressed_count) = (Some(Instant::now()), 0);
+        *last_logged_at = Some(Instant::now());
+        *suppressed_count = 0;
         cli::warn(format!("{peer}: {reason}{suffix}"));
     }
 }
@@ -347,7 +351,8 @@ mod tests {
             let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
             deduplication_key(&headers.collect(), body.as_bytes())
         };
-        let (idempotency, event) = (("idempotency-key", "k"), ("x-gitlab-event-uuid", "e"));
+        let idempotency = ("idempotency-key", "k");
+        let event = ("x-gitlab-event-uuid", "e");
         assert_eq!(key(&[idempotency, event], "a"), key(&[idempotency], "b"));
         assert_eq!(key(&[event], "a"), key(&[event], "a"));
         assert_ne!(key(&[event], "a"), key(&[event], "b"));

@@ -102,7 +102,8 @@ impl<'a> Scheduler<'a> {
             if self.wal_pages < LARGE_WAL_PAGES { CHECKPOINT_INTERVALS.0 } else { CHECKPOINT_INTERVALS.1 },
         ) {
             self.spool.checkpoint().unavailable("tidying the spool")?;
-            (self.checkpointed_at, self.wal_pages) = (Some(Instant::now()), 0);
+            self.checkpointed_at = Some(Instant::now());
+            self.wal_pages = 0;
         }
         if is_due(self.pruned_at, PRUNE_INTERVAL) {
             self.spool.prune(*self.args.keep).unavailable("forgetting old events")?;
@@ -145,7 +146,10 @@ impl<'a> Scheduler<'a> {
             .filter(|id| !self.started_event_ids.contains(id))
             .take(free_slots)
             .collect();
-        ready_ids.into_iter().try_for_each(|id| self.spawn_runner(id))
+        for id in ready_ids {
+            self.spawn_runner(id)?;
+        }
+        Ok(())
     }
 
     fn spawn_runner(&mut self, id: u64) -> cli::Result<()> {

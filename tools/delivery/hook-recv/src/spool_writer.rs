@@ -39,7 +39,8 @@ impl SpoolWriter {
 fn run(mut spool: Spool, requests: &Receiver<WriteRequest>, wakeup_sender: &Sender<Wakeup>) {
     while let Ok(first_request) = requests.recv() {
         let mut batch_bytes = first_request.delivery.payload.len();
-        let (mut deliveries, mut replies) = (vec![first_request.delivery], vec![first_request.reply]);
+        let mut deliveries = vec![first_request.delivery];
+        let mut replies = vec![first_request.reply];
         while deliveries.len() < MAX_BATCH_DELIVERIES && batch_bytes < MAX_BATCH_BYTES {
             let Ok(next_request) = requests.try_recv() else { break };
             batch_bytes += next_request.delivery.payload.len();

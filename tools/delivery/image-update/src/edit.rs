@@ -155,7 +155,9 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
     }
     // For the running release, this only records a revert.
     let mut options = task.registry_options.clone();
-    options.extend(task.follows_digest.then(|| "--moving-tag".to_owned()));
+    if task.follows_digest {
+        options.push("--moving-tag".to_owned());
+    }
     options.extend(task.chart.as_ref().map(|_| "--bump=patch".to_owned()));
     let files: Vec<_> = [&task.file].into_iter().chain(&task.chart).collect();
     let edit = helm_bump("release", &next.reference(&task.image), &options, &files)?;

@@ -59,7 +59,8 @@ pub(crate) fn run(settings: &Settings, is_plan: bool, out: &mut Out) -> cli::Res
                     settings.branch()
                 ));
             }
-            (output, report) = (proposal, proposal_report);
+            output = proposal;
+            report = proposal_report;
         } else {
             // The refusal stays the result, with its record and status.
             cli::warn(format!(

@@ -254,7 +254,8 @@ impl JenkinsClient<'_> {
                         response.headers("set-cookie").filter_map(|cookie| cookie.split(';').next());
                     let cookies = cookies.collect::<Vec<_>>().join("; ");
                     let Crumb { crumb, field } = response.json(64 << 10)?;
-                    let session = (!cookies.is_empty()).then(|| ("cookie".to_owned(), cookies));
+                    let session =
+                        if cookies.is_empty() { None } else { Some(("cookie".to_owned(), cookies)) };
                     Ok([(field, crumb)].into_iter().chain(session).collect())
                 },
             )

@@ -137,7 +137,8 @@ impl Job {
         if self.buildable == Some(false) {
             return Err(Error::invalid(context, "the job is disabled, or a folder"));
         }
-        let (mut problems, mut seen_names) = (Vec::new(), BTreeSet::new());
+        let mut problems = Vec::new();
+        let mut seen_names = BTreeSet::new();
         for (name, value) in parameters {
             let is_repeated = !seen_names.insert(name);
             problems.extend(match self.definition(name) {

@@ -73,14 +73,16 @@ impl LogFollower {
             Ok(Err(error)) => return Ok(Err(error)),
             Err(error) => return Err(to_http_error(error)),
         }
-        (self.offset, self.partial_bytes) = (log_size, 0);
+        self.offset = log_size;
+        self.partial_bytes = 0;
         Ok(Ok(if has_more { LogStatus::More } else { LogStatus::Complete }))
     }
 
     /// Copies the body, skipping bytes already printed. The outer error is a read error, the inner one a
     /// write error.
     fn copy(&mut self, mut body: impl Read, out: &mut dyn Write) -> io::Result<io::Result<()>> {
-        let (mut buffer, mut bytes_to_skip) = (vec![0; 64 << 10], self.partial_bytes);
+        let mut buffer = vec![0; 64 << 10];
+        let mut bytes_to_skip = self.partial_bytes;
         loop {
             let bytes_read = body.read(&mut buffer)?;
             if bytes_read == 0 {
@@ -137,7 +139,8 @@ mod tests {
 
     #[test]
     fn does_not_repeat_bytes_of_an_interrupted_response() {
-        let (mut log, mut out) = (LogFollower::default(), Vec::new());
+        let mut log = LogFollower::default();
+        let mut out = Vec::new();
         // Interrupted within a UTF-8 character, then later, and then earlier than before.
         for partial in ["gr\u{fc}n".as_bytes().split_at(3).0, "gr\u{fc}n und".as_bytes(), b"gr"] {
             assert!(log.copy(InterruptedReader(partial), &mut out).is_err());
@@ -150,7 +153,8 @@ mod tests {
     fn converts_crlf_at_any_chunk_boundary() {
         let log_bytes = b"a\r\nb\rc\r\r\n\r\n";
         for cut in 0..=log_bytes.len() {
-            let (mut log, mut out) = (LogFollower::default(), Vec::new());
+            let mut log = LogFollower::default();
+            let mut out = Vec::new();
             for chunk in [&log_bytes[..cut], &log_bytes[cut..]] {
                 log.print(chunk, &mut out).unwrap();
             }

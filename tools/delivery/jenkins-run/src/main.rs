@@ -103,7 +103,7 @@ impl Args {
 /// Parses a job name. Empty parts are rejected, since `$FOLDER/api` with an unset variable would name another
 /// job.
 fn parse_job(text: &str) -> Result<String, &'static str> {
-    let text = text.strip_suffix('/').unwrap_or(text);
+    let text = text.trim_suffix('/');
     if text.split('/').any(str::is_empty) {
         return Err("a part of the name is empty: is a variable unset? If not, remove the extra slash");
     }

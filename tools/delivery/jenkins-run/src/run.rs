@@ -95,15 +95,17 @@ fn start_or_attach(
 ) -> Result<(Option<BuildRef>, bool)> {
     let context = format!("starting {}", args.job);
     let parameters = args.all_parameters();
-    let (started_at, mut crumb, mut has_triggered, mut is_accepted) =
-        (Instant::now(), Vec::new(), false, false);
+    let started_at = Instant::now();
+    let mut crumb = Vec::new();
+    let mut has_triggered = false;
+    let mut is_accepted = false;
     loop {
         if let Some(idempotency_key) = idempotency_key
             && let Some(existing_build) =
                 jenkins.find_existing(idempotency_key, |result| is_success(result, args.allow_unstable))?
         {
-            if let Some(differing_name) =
-                existing_build.differing_parameter(&parameters).filter(|_| !has_triggered)
+            if let Some(differing_name) = existing_build.differing_parameter(&parameters)
+                && !has_triggered
             {
                 let reason = format!(
                     "a build with {}={} exists, but has another {differing_name}",
@@ -192,7 +194,8 @@ fn follow(
         let state = jenkins.build(number)?;
         build.url.clone_from(&state.url);
         if let Some(result) = state.result() {
-            (build.result, build.duration_ms) = (Some(result), state.duration);
+            build.result = Some(result);
+            build.duration_ms = state.duration;
             return Ok(());
         }
         wait_for_next_poll(jenkins, args)?;
@@ -205,7 +208,8 @@ fn wait_for_start(jenkins: &JenkinsClient, args: &Args, build_ref: BuildRef) -> 
         BuildRef::Started(number) => return Ok(Some(number)),
         BuildRef::Queued(id) => id,
     };
-    let (mut wait_reason, mut missing_since) = (None, None::<Instant>);
+    let mut wait_reason = None;
+    let mut missing_since = None::<Instant>;
     loop {
         match jenkins.queue_item(id)? {
             Some(item) if item.cancelled == Some(true) => return Ok(None),
@@ -256,8 +260,10 @@ const MAX_IDLE_POLLS: u32 = 5;
 
 /// Prints the log to its end.
 fn stream_log(jenkins: &JenkinsClient, args: &Args, number: u64, out: &mut dyn Write) -> Result<()> {
-    let (mut log, build_path) = (LogFollower::default(), format!("{}/{number}", jenkins.job_path));
-    let (mut has_ended, mut idle_polls) = (false, 0);
+    let mut log = LogFollower::default();
+    let build_path = format!("{}/{number}", jenkins.job_path);
+    let mut has_ended = false;
+    let mut idle_polls = 0;
     loop {
         let previous_offset = log.offset();
         let status = jenkins.with_retries(|| {
@@ -288,7 +294,9 @@ fn cancel(args: &Args, build_ref: BuildRef, build: &mut Build) -> Result<()> {
     loop {
         let state = jenkins.build(number)?;
         if let Some(result) = state.result() {
-            (build.result, build.url, build.duration_ms) = (Some(result), state.url, state.duration);
+            build.result = Some(result);
+            build.url = state.url;
+            build.duration_ms = state.duration;
             return Ok(());
         }
         if run_context.stop.sleep(Duration::from_millis(500)) || Instant::now() >= run_context.deadline {

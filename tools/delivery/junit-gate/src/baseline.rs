@@ -30,7 +30,9 @@ impl Baseline {
                 (Some("tests"), ..) => {
                     let mismatches: Vec<CounterMismatch> =
                         serde_json::from_value(record["mismatches"].clone()).unwrap_or_default();
-                    mismatches.iter().for_each(|mismatch| baseline.add_unlisted(mismatch));
+                    for mismatch in &mismatches {
+                        baseline.add_unlisted(mismatch);
+                    }
                 }
                 _ => {
                     let hint = "create it with: junit-gate REPORT… >FILE";

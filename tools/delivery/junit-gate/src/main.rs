@@ -132,8 +132,12 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let (counts, failures) = tally.evaluate(&limits, &unread_reports);
     // Counters that are too low hide nothing: Surefire's cover only the last attempt.
     let excessive_counters = counts.mismatches.iter().filter(|mismatch| mismatch.said > mismatch.counted);
-    excessive_counters.for_each(|mismatch| cli::warn(counts::describe_mismatch(mismatch)));
-    failures.iter().try_for_each(|(failure, _)| out.emit(failure))?;
+    for mismatch in excessive_counters {
+        cli::warn(counts::describe_mismatch(mismatch));
+    }
+    for (failure, _) in &failures {
+        out.emit(failure)?;
+    }
     out.emit(&counts)?;
     cases.extend(ci_options::gate::failed_verdict("junit-gate", &counts.why));
     cases.extend(failures.into_iter().map(|(_, case)| case));

@@ -61,7 +61,9 @@ pub(crate) struct FindingCollector {
 
 impl FindingCollector {
     pub(crate) fn new(sources: Sources, baseline: Option<Baseline>) -> Self {
-        let (counts, findings, occurrences) = (LintCounts::default(), Vec::new(), HashMap::new());
+        let counts = LintCounts::default();
+        let findings = Vec::new();
+        let occurrences = HashMap::new();
         Self {
             counts,
             sources,

@@ -129,11 +129,9 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         |error: &ci_reports::lint::Error| matches!(error, ci_reports::lint::Error::UnknownFormat(_));
     let unread_reports =
         args.reports.read(&["xml", "sarif", "json"], ci_reports::lint::parse, is_foreign, |parsed| {
-            parsed
-                .report
-                .warnings
-                .iter()
-                .for_each(|warning| cli::warn(format!("reading {}: {warning}", parsed.name)));
+            for warning in &parsed.report.warnings {
+                cli::warn(format!("reading {}: {warning}", parsed.name));
+            }
             collector.add(&parsed.name, parsed.report);
         })?;
     collector.add_derived_findings();
@@ -153,7 +151,9 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let (counts, findings) = collector.evaluate(min_level, args.max, &unread_reports);
     match args.to {
         None => {
-            findings.iter().try_for_each(|finding| out.emit(finding))?;
+            for finding in &findings {
+                out.emit(finding)?;
+            }
             out.emit(&counts)?;
         }
         Some(format) => {

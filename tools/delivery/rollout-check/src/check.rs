@@ -59,7 +59,9 @@ impl<'a> Checker<'a> {
     pub(crate) fn check(&mut self, workload: (WorkloadKind, &str), out: &mut Out) -> Result {
         let CheckResult { images, unchecked_containers, error, reason } = self.wait_for(workload)?;
         let target = format!("{}/{}", self.args.namespace, workload.1);
-        images.iter().try_for_each(|image| out.emit(image))?;
+        for image in &images {
+            out.emit(image)?;
+        }
         match error {
             None | Some("timeout") => {}
             Some("not_found") => self.warn_not_found(workload, &target),
@@ -78,7 +80,8 @@ impl<'a> Checker<'a> {
     /// Checks every workload that has these labels and uses the image's repository. The release may add
     /// workloads, so they are listed again until none is new.
     pub(crate) fn check_selected(&mut self, selector: &str, out: &mut Out) -> Result {
-        let (mut checked, mut has_failed) = (BTreeSet::new(), false);
+        let mut checked = BTreeSet::new();
+        let mut has_failed = false;
         loop {
             let mut workloads = self.select(selector)?;
             workloads.retain(|workload| !checked.contains(workload));
@@ -110,7 +113,8 @@ impl<'a> Checker<'a> {
 
     /// Lists the workloads to check, and names the others that have these labels.
     fn select(&mut self, selector: &str) -> Result<Vec<(WorkloadKind, String)>> {
-        let (namespace, mut selected) = (&self.args.namespace, Vec::new());
+        let namespace = &self.args.namespace;
+        let mut selected = Vec::new();
         for kind in WorkloadKind::ALL {
             let workloads =
                 match Workload::list(self.client, kind, namespace, selector, self.request_deadline()) {
@@ -143,7 +147,8 @@ impl<'a> Checker<'a> {
 
     /// Polls until the rollout of the image has finished or failed, or a deadline is reached.
     fn wait_for(&mut self, workload: (WorkloadKind, &str)) -> Result<CheckResult> {
-        let (image, container) = (&self.args.image, self.args.container.as_deref());
+        let image = &self.args.image;
+        let container = self.args.container.as_deref();
         let mut snapshot = self.poll(workload)?;
         loop {
             let progress = snapshot.progress();
@@ -169,7 +174,8 @@ impl<'a> Checker<'a> {
     }
 
     fn evaluate(&mut self, snapshot: &Snapshot, progress: Progress) -> Result<CheckResult> {
-        let (image, container) = (&self.args.image, self.args.container.as_deref());
+        let image = &self.args.image;
+        let container = self.args.container.as_deref();
         let images = snapshot.images(image, container, &mut self.digests)?;
         let (error, reason) = match progress {
             Progress::Done if images.is_empty() => (Some("other_image"), snapshot.describe_other_images()),

@@ -28,7 +28,8 @@ struct PlatformDigests {
 
 impl ImageDigests {
     pub(crate) fn new(image: &Reference, pushed: &Digest, registry_config: RegistryConfig) -> Self {
-        let (image, pushed) = (image.clone(), pushed.clone());
+        let image = image.clone();
+        let pushed = pushed.clone();
         Self {
             image,
             pushed_digest: pushed,
@@ -149,7 +150,7 @@ impl ImageId {
     pub(crate) fn parse(id: &str) -> Option<Self> {
         let id = id.rsplit("://").next()?;
         let digest = id.rsplit('@').next()?.parse().ok()?;
-        Some(Self { digest, image: id.parse().ok().filter(|_| id.contains('@')) })
+        Some(Self { digest, image: if id.contains('@') { id.parse().ok() } else { None } })
     }
 }
 

@@ -44,7 +44,7 @@ impl Evidence {
                 return Err(Error::invalid(format!("reading {file}"), reason));
             }
         }
-        Ok((!files.is_empty()).then_some(evidence))
+        Ok(if files.is_empty() { None } else { Some(evidence) })
     }
 
     /// Adds a record; returns false if it comes from another command.

@@ -64,7 +64,9 @@ impl Snapshot {
         if let Some(reason) = find_stuck(&self.pods) {
             return Progress::Failed("stuck", reason);
         }
-        if let Some(reason) = find_stuck(&self.old_pods).filter(|_| workload.is_ordered) {
+        if let Some(reason) = find_stuck(&self.old_pods)
+            && workload.is_ordered
+        {
             let reason =
                 format!("{reason}; the others wait for this old pod, and it stays until you delete it");
             return Progress::Failed("stuck", reason);

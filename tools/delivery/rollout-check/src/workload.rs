@@ -166,7 +166,13 @@ impl Workload {
             hold_reason: hold_reason(kind, spec, status),
             failure_reason: match status.phase.as_str() {
                 "Degraded" => Some(status.message.clone()),
-                _ => deadline_exceeded.filter(|_| !is_rollout).map(|condition| condition.message.clone()),
+                _ => {
+                    if is_rollout {
+                        None
+                    } else {
+                        deadline_exceeded.map(|condition| condition.message.clone())
+                    }
+                }
             },
             replica_failure: replica_failure.map(|condition| condition.message.clone()),
             is_ordered: kind == WorkloadKind::StatefulSet && spec.pod_management_policy != "Parallel",
@@ -195,7 +201,8 @@ impl Workload {
             owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(kind.name()))
         };
         // New pods are identified by their replica set, or by a revision label.
-        let (mut newest_set, mut revision_label) = (None, None);
+        let mut newest_set = None;
+        let mut revision_label = None;
         match kind {
             WorkloadKind::Deployment => {
                 let revision = object.metadata.annotations.get(REVISION_ANNOTATION);

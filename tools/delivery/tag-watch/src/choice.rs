@@ -124,7 +124,8 @@ impl TagSelector<'_> {
 
     fn select_best_tag(&mut self, repository: &Repository) -> Result<(), SelectError> {
         let Some(tags) = repository.tags()? else {
-            let (code, hint) = ("not_found", "some registries answer this without permission: try --login");
+            let code = "not_found";
+            let hint = "some registries answer this without permission: try --login";
             return Err(SelectError::NoTag { code, reason: "there is no such repository".into(), hint });
         };
         let current_tag = self.choice.current.clone();
@@ -148,7 +149,8 @@ impl TagSelector<'_> {
                 break;
             }
             if is_older && !self.options.allow_downgrade {
-                let (running_tag, best_tag) = (current_tag.unwrap_or_default(), best_candidate.tag);
+                let running_tag = current_tag.unwrap_or_default();
+                let best_tag = best_candidate.tag;
                 let reason = format!("{running_tag} is running, and the best match is older: {best_tag}");
                 return Err(SelectError::NoTag {
                     code: "older",
@@ -201,7 +203,8 @@ impl TagSelector<'_> {
             if let Some((_, tag)) = outsider.as_ref().filter(|(rank, _)| *rank > best_candidate.rank)
                 && repository.digest(tag).ok().flatten().is_some_and(|other| other.as_str() != digest)
             {
-                let (image, selected_tag) = (&self.choice.image, &best_candidate.tag);
+                let image = &self.choice.image;
+                let selected_tag = &best_candidate.tag;
                 let message =
                     format!("{image}: {tag} is newer than {selected_tag}, but has another count of numbers");
                 cli::warn_with_hint(message, "to follow such tags, use --any-series");
@@ -255,7 +258,10 @@ impl TagSelector<'_> {
     /// strategy cannot read, since any other tag might then be a downgrade or another variant.
     fn running_series(&self, tags: &[String]) -> Result<Option<Series>, SelectError> {
         let rules = self.options.rules;
-        let Some(tag) = self.choice.current.as_deref().filter(|_| !self.options.any_series) else {
+        if self.options.any_series {
+            return Ok(None);
+        }
+        let Some(tag) = self.choice.current.as_deref() else {
             return Ok(None);
         };
         let series = rules.series(tag);
@@ -263,7 +269,8 @@ impl TagSelector<'_> {
         if series.is_some() || has_filter || !matches!(rules.strategy, Strategy::Semver | Strategy::Numeric) {
             return Ok(series);
         }
-        let series = Series::of_floating_tag(tag, tags).filter(|_| rules.strategy == Strategy::Semver);
+        let series =
+            if rules.strategy == Strategy::Semver { Series::of_floating_tag(tag, tags) } else { None };
         if series.is_none() && tag.contains(|c: char| c.is_ascii_digit()) {
             return Err(SelectError::NoTag {
                 code: "no_series",
@@ -318,7 +325,9 @@ impl TagSelector<'_> {
         self.choice.candidates = candidates.len() as u64;
         // Beside versions with dots, a single number is a build, or an alias of one of them.
         if candidates.iter().any(|candidate| candidate.precision > 1) {
-            candidates.extract_if(.., |candidate| candidate.precision == 1).for_each(|_| self.skip("series"));
+            for _ in candidates.extract_if(.., |candidate| candidate.precision == 1) {
+                self.skip("series");
+            }
         }
         candidates
     }

@@ -254,7 +254,7 @@ impl ImageArg {
         TagChoice {
             image: self.name(),
             selected: if is_digest { self.reference.tag.clone() } else { running_version.clone() },
-            digest: running_version.clone().filter(|_| is_digest),
+            digest: if is_digest { running_version.clone() } else { None },
             current: running_version,
             candidates: 0,
             skipped: BTreeMap::new(),
@@ -291,9 +291,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         has_state: args.state.path().is_some(),
     };
     let mut state: WatchState = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let (mut verdict, mut errors, mut unavailable_registries) = (Answer::Yes, Vec::new(), BTreeSet::new());
+    let mut verdict = Answer::Yes;
+    let mut errors = Vec::new();
+    let mut unavailable_registries = BTreeSet::new();
     for image in &args.images {
-        let (name, registry) = (image.name(), &image.reference.registry);
+        let name = image.name();
+        let registry = &image.reference.registry;
         let saved_state = image.saved_state(args, &rules, &mut state);
         let mut choice = image.initial_choice(args, saved_state);
         let select_result = if unavailable_registries.contains(registry) {
@@ -369,7 +372,9 @@ impl Args {
         let mut parts = vec![format!("={}", strategy.as_ref().map_or("", PossibleValue::get_name))];
         parts.extend(series.map(Series::to_string));
         parts.extend(self.constraint.iter().map(|constraint| format!("constraint={}", constraint.1)));
-        parts.extend(self.prereleases.then(|| "prereleases".to_owned()));
+        if self.prereleases {
+            parts.push("prereleases".to_owned());
+        }
         parts.extend(self.allow.iter().map(|rule| format!("allow={rule}")));
         parts.extend(self.ignore.iter().map(|rule| format!("ignore={rule}")));
         parts.extend(self.extract.iter().map(|rule| format!("extract={rule}")));

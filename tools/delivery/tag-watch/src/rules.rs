@@ -142,7 +142,7 @@ fn is_attachment(tag: &str) -> bool {
 
 /// Parses a tag that consists of numbers, separated by dots, hyphens or underscores.
 pub(crate) fn parse_numbers(text: &str) -> Option<Vec<u64>> {
-    let text = text.strip_prefix('v').unwrap_or(text);
+    let text = text.trim_prefix('v');
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     text.split(['.', '-', '_']).map(|part| part.parse().ok().filter(|_| is_number(part))).collect()
 }
@@ -150,7 +150,8 @@ pub(crate) fn parse_numbers(text: &str) -> Option<Vec<u64>> {
 /// Translates a shell glob (`*`, `?`, `[a-z]`, `[!0-9]`) into a regular expression.
 pub(crate) fn parse_glob(text: &str) -> Result<Regex, String> {
     let invalid_error = || format!("`{text}` is not a pattern such as *-debug");
-    let (mut pattern, mut chars) = (String::from("^"), text.chars());
+    let mut pattern = String::from("^");
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match c {
             '*' => pattern.push_str(".*"),
@@ -187,7 +188,10 @@ pub(crate) fn misordered_prerelease<'c>(chosen: &Rank, other_candidates: &'c [Ca
 fn split_prerelease(prerelease: &str) -> Option<(&str, u64)> {
     let name = prerelease.trim_end_matches(|letter: char| letter.is_ascii_digit());
     let number = prerelease[name.len()..].parse().ok()?;
-    name.ends_with(|letter: char| letter.is_ascii_alphabetic()).then_some((name, number))
+    if !name.ends_with(|letter: char| letter.is_ascii_alphabetic()) {
+        return None;
+    }
+    Some((name, number))
 }
 
 #[cfg(test)]
@@ -195,8 +199,9 @@ mod tests {
     use super::*;
 
     fn rules(strategy: Strategy) -> Rules {
-        let constraint = (strategy == Strategy::Semver).then(|| "".parse().unwrap());
-        let (allow, ignore) = (Vec::new(), Vec::new());
+        let constraint = if strategy == Strategy::Semver { Some("".parse().unwrap()) } else { None };
+        let allow = Vec::new();
+        let ignore = Vec::new();
         Rules { strategy, constraint, prereleases: false, allow, ignore, extract: None }
     }
 

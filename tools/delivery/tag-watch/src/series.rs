@@ -31,7 +31,10 @@ impl Series {
 
     pub(crate) fn of_variant(tag: &str) -> Option<Self> {
         let (version, variant) = tag::split(tag)?;
-        (version.number_count() > 1 && variant != Variant::default()).then_some(Self::Variant(variant))
+        if version.number_count() <= 1 || variant == Variant::default() {
+            return None;
+        }
+        Some(Self::Variant(variant))
     }
 
     /// Returns the series of a tag without a version, such as `alpine` or `lts-jdk17`, if it names a variant of
@@ -43,7 +46,10 @@ impl Series {
             return None;
         }
         let series = Self::Variant(Variant { prefix: String::new(), suffix });
-        tags.iter().any(|tag| series.member_version(tag).is_ok()).then_some(series)
+        if !tags.iter().any(|tag| series.member_version(tag).is_ok()) {
+            return None;
+        }
+        Some(series)
     }
 
     /// Returns the version of a tag in this series, or the code of the reason why the tag is outside it. A series
@@ -70,8 +76,10 @@ impl Series {
         let Self::Versions(own_variant, running) = self else { return None };
         let (version, variant) = tag::split(tag)?;
         let has_other_length = version.number_count() > 1 && version.number_count() != running.number_count();
-        (variant == *own_variant && has_other_length && !is_other_scheme(running, &version))
-            .then_some(version)
+        if variant != *own_variant || !has_other_length || is_other_scheme(running, &version) {
+            return None;
+        }
+        Some(version)
     }
 
     /// Whether the version is a numbered build like the running one, as `3.5.13-0` is after `3.5.12-0`. Semver
@@ -83,7 +91,8 @@ impl Series {
 }
 
 fn is_other_scheme(running: &Version, version: &Version) -> bool {
-    let (old, new) = (running.numbers[0], version.numbers[0]);
+    let old = running.numbers[0];
+    let new = version.numbers[0];
     new.saturating_sub(old) > MAX_MAJOR_INCREMENT && new.checked_ilog10() > old.checked_ilog10()
 }
 

@@ -55,7 +55,10 @@ impl Version {
     fn new(semantic: SemanticVersion, extra_numbers: Vec<u64>, revision: u64) -> Option<Self> {
         let numbers = semantic.numbers;
         let is_version = semantic.precision > 1 || numbers[0] < MIN_BUILD_NUMBER;
-        is_version.then_some(Self { numbers, extra_numbers, semantic, revision })
+        if !is_version {
+            return None;
+        }
+        Some(Self { numbers, extra_numbers, semantic, revision })
     }
 
     /// Returns how many numbers the tag spells out.
@@ -83,10 +86,12 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
     let start = version_start(tag)?;
     let mut segments = tag[start..].split('-').peekable();
     let core = segments.next()?;
-    let core = core.strip_prefix(['v', 'V']).unwrap_or(core);
+    let core = core.trim_prefix(['v', 'V']);
     let (digits, attached_label) = core.split_at(core.find(char::is_alphabetic).unwrap_or(core.len()));
     let digits = if attached_label.is_empty() { digits } else { digits.trim_end_matches('.') };
-    let (mut numbers, mut precision, mut extra_numbers) = ([0; 3], 0, Vec::new());
+    let mut numbers = [0; 3];
+    let mut precision = 0;
+    let mut extra_numbers = Vec::new();
     for part in digits.split(['.', '_']) {
         let number = part.parse().ok()?;
         if let Some(slot) = numbers.get_mut(precision) {
@@ -97,7 +102,8 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
         }
     }
     let mut variant = Variant { prefix: tag[..start].to_owned(), suffix: String::new() };
-    let (mut prereleases, mut revision) = (Vec::new(), 0);
+    let mut prereleases = Vec::new();
+    let mut revision = 0;
     match attached_label {
         "" => {}
         // A commit, such as 12e4567.
@@ -124,7 +130,7 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
 fn version_start(tag: &str) -> Option<usize> {
     let mut offset = 0;
     for segment in tag.split('-') {
-        let unprefixed = segment.strip_prefix(['v', 'V']).unwrap_or(segment);
+        let unprefixed = segment.trim_prefix(['v', 'V']);
         if unprefixed.starts_with(|first: char| first.is_ascii_digit())
             && (offset == 0 || segment.contains('.'))
         {
@@ -147,7 +153,7 @@ fn is_prerelease(segment: &str) -> bool {
 
 /// Whether the segment is an abbreviated commit, also with the `g` of `git describe`.
 fn is_commit(segment: &str) -> bool {
-    let hash = segment.strip_prefix('g').unwrap_or(segment);
+    let hash = segment.trim_prefix('g');
     hash.len() >= 7 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()) && !is_digits(segment)
 }
 
@@ -160,7 +166,7 @@ fn split_revision(segment: &str) -> Option<(&str, u64)> {
         Some(word) => word.chars().all(char::is_alphabetic),
         None => REVISION_LABELS.contains(&label) || label.is_empty() && number >= MIN_BUILD_NUMBER,
     };
-    is_revision.then_some((label, number))
+    if is_revision { Some((label, number)) } else { None }
 }
 
 #[cfg(test)]

@@ -54,7 +54,8 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (mut has_pending, mut corruption_error) = (false, None);
+    let mut has_pending = false;
+    let mut corruption_error = None;
     for state in &args.states {
         let context = format!("reading {}", state.display());
         if !state.exists() {

@@ -39,7 +39,8 @@ impl Catalog {
             };
             match line_fields[..] {
                 ["command", _, reads, writes] => {
-                    (tool.input_records, tool.output_records) = (split_names(reads), split_names(writes));
+                    tool.input_records = split_names(reads);
+                    tool.output_records = split_names(writes);
                 }
                 ["verb", subcommand] => tool.subcommands.push(subcommand),
                 ["usage", subcommand, required] => tool.usages.push((subcommand, split_names(required))),
@@ -96,7 +97,10 @@ impl Tool {
         names.dedup();
         let is_satisfied =
             |name: &&str| name.is_empty() || args.iter().any(|arg| arg == name || arg == "help");
-        (!names.is_empty() && !names.iter().any(is_satisfied)).then_some(names)
+        if names.is_empty() || names.iter().any(is_satisfied) {
+            return None;
+        }
+        Some(names)
     }
 
     /// Returns the required options that `given` lacks. An address may come from the platform document.

@@ -171,7 +171,9 @@ impl ScriptChecker<'_> {
                 && !args[..index].last().is_some_and(is_value)
         };
         // An operand can stand for this option.
-        given.extend(args.iter().enumerate().any(is_operand).then_some("--pipeline"));
+        if args.iter().enumerate().any(is_operand) {
+            given.push("--pipeline");
+        }
         let missing = match tool.missing_subcommand(args) {
             Some(names) => vec![names.join(" or ")],
             None => tool.missing_options(subcommand, &given).into_iter().map(str::to_owned).collect(),
@@ -189,7 +191,9 @@ impl ScriptChecker<'_> {
         line: u32,
         input: PipeContent,
     ) -> PipeContent {
-        let (mut prints_text, mut into_pipeline, mut trailing_args) = (false, None, None);
+        let mut prints_text = false;
+        let mut into_pipeline = None;
+        let mut trailing_args = None;
         let subcommand = tool.subcommand(args);
         let mut given_options = Vec::new();
         let mut remaining_args = args.iter().enumerate();
@@ -234,7 +238,9 @@ impl ScriptChecker<'_> {
         prints_text |= subcommand.is_some_and(|subcommand| tool.prints_text_with(subcommand));
         self.check_usage(tool, args, &given_options, line);
         // The command that `retry` runs inherits its input and output.
-        if let Some(retried_argv) = trailing_args.filter(|_| name.ends_with("retry")) {
+        if name.ends_with("retry")
+            && let Some(retried_argv) = trailing_args
+        {
             let stage = Stage { line, words: retried_argv.to_vec(), ..Stage::default() };
             return self.check_stage(&stage, input, false);
         }

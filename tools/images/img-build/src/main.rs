@@ -204,7 +204,8 @@ fn build_or_delegate(
     work_dir: &Path,
     with_builder: impl FnOnce() -> cli::Result<Builds>,
 ) -> cli::Result<Builds> {
-    let (args, may_delegate) = (recipe.args, recipe.args.driver.is_none());
+    let args = recipe.args;
+    let may_delegate = recipe.args.driver.is_none();
     let build = || {
         if !args.tag.is_empty() || !args.more.is_empty() {
             return Err(Failure::Unsupported("--tag and the options after -- need a builder".to_owned()));

@@ -99,7 +99,8 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
         return Ok(Vec::new());
     }
     let open_image = |source| Image::open(source, None).context("comparing the two builds");
-    let (first, second) = (open_image(first)?, open_image(second)?);
+    let first = open_image(first)?;
+    let second = open_image(second)?;
     let mut messages: Vec<_> = first
         .layers
         .iter()
@@ -128,7 +129,8 @@ pub(crate) fn write_image(build: &Build, args: &Args) -> cli::Result<delivery_re
     if let Some(base) = base {
         manifest = base.annotate(root, &manifest).context(READ_CONTEXT)?.bytes;
     }
-    let (source, output) = (with_manifest(Arc::clone(store), &root.media_type, manifest), &args.output);
+    let source = with_manifest(Arc::clone(store), &root.media_type, manifest);
+    let output = &args.output;
     let context = format!("writing {output}");
     let copy = |target: CopyTarget, name: &Option<String>| {
         registry::copy(&source, target, name.as_deref(), PARALLEL_BLOBS, &Arc::default())

@@ -144,7 +144,8 @@ impl<'a> Recipe<'a> {
 
     pub(crate) fn dockerfile(&self) -> Result<Dockerfile, crate::builtin::Failure> {
         let bytes = files::read(&self.build_file, MAX_BUILD_FILE_BYTES).context("reading the build file")?;
-        let (host, build_args) = (Platform::host(), self.build_args());
+        let host = Platform::host();
+        let build_args = self.build_args();
         let values = [("PLATFORM", host.to_string()), ("OS", host.os), ("ARCH", host.architecture)];
         let pairs = ["BUILD", "TARGET"].iter().flat_map(|side| {
             values.iter().map(move |(name, value)| (format!("{side}{name}"), value.clone()))
@@ -182,7 +183,7 @@ impl<'a> Recipe<'a> {
         let context = self.args.context.canonicalize().ok()?;
         let output = self.args.output.path()?.canonicalize().ok()?;
         let output = output.strip_prefix(&context).ok()?.to_str().filter(|path| !path.is_empty())?;
-        (!self.ignore().ok()?.excludes(output)).then(|| output.to_owned())
+        if self.ignore().ok()?.excludes(output) { None } else { Some(output.to_owned()) }
     }
 
     /// Returns the buildah command line. Steps run in a chroot, the only isolation that works inside a
@@ -261,7 +262,8 @@ mod tests {
     fn command_lines(extra_args: &[&str]) -> [String; 3] {
         let args = Args::parse_from([&["img-build", "-o", "oci:out:1", "ctx"], extra_args].concat());
         let recipe = Recipe { args: &args, build_file: "/src/Dockerfile".into(), epoch: Some(7) };
-        let (id, file) = (Path::new("/t/id"), Path::new("/t/1"));
+        let id = Path::new("/t/id");
+        let file = Path::new("/t/1");
         [recipe.buildah_command(id, true), recipe.docker_command(id, false), recipe.buildkit_command(file)]
             .map(|line| line.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" "))
     }

@@ -37,7 +37,8 @@ pub(crate) struct PullSettings {
 impl PullSettings {
     /// Translates the options, and writes the files that they need into `work_dir`.
     pub(crate) fn new(all_args: &Args, work_dir: &Path) -> Result<Self> {
-        let (args, mut settings) = (&all_args.registries.route, Self::default());
+        let args = &all_args.registries.route;
+        let mut settings = Self::default();
         let tables = registry_tables(args)?;
         if let Some(driver @ (Driver::Docker | Driver::Buildkit)) = all_args.driver {
             let is_for_push = registry::parse_reference(&all_args.output).is_some();

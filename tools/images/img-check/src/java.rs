@@ -42,7 +42,10 @@ pub(crate) struct Application {
 
 impl Application {
     pub(crate) fn default_port(&self) -> Option<u16> {
-        (self.is_spring_boot && self.settings.port_key().is_none()).then_some(DEFAULT_SPRING_BOOT_PORT)
+        if !self.is_spring_boot || self.settings.port_key().is_some() {
+            return None;
+        }
+        Some(DEFAULT_SPRING_BOOT_PORT)
     }
 
     pub(crate) fn imports_settings(&self) -> bool {
@@ -59,7 +62,8 @@ enum Start<'a> {
 
 /// Returns `None` for a module, a file of arguments, or no start at all.
 fn parse_arguments<'a>(arguments: &[&'a str]) -> Option<Start<'a>> {
-    let (mut class_path, mut is_jar) = (None, false);
+    let mut class_path = None;
+    let mut is_jar = false;
     let mut arguments = arguments.iter().copied();
     while let Some(argument) = arguments.next() {
         match argument {
@@ -69,10 +73,13 @@ fn parse_arguments<'a>(arguments: &[&'a str]) -> Option<Start<'a>> {
             _ if argument.starts_with('@') || argument.starts_with("--module=") => return None,
             _ if OPTIONS_WITH_VALUE.contains(&argument) => drop(arguments.next()),
             _ if argument.starts_with('-') => {}
-            _ if is_jar => return (!argument.contains('*')).then_some(Start::Jar(argument)),
+            _ if is_jar => return if argument.contains('*') { None } else { Some(Start::Jar(argument)) },
             name => {
-                return (!class_path.is_some_and(|path| path.starts_with('@')))
-                    .then_some(Start::Class { class_path, name });
+                return if class_path.is_some_and(|path| path.starts_with('@')) {
+                    None
+                } else {
+                    Some(Start::Class { class_path, name })
+                };
             }
         }
     }
@@ -255,7 +262,9 @@ fn find_main_class(start: &Start, launch: &Launch, class_path: &mut ClassPath) -
                 let jars = entry
                     .strip_suffix("/*")
                     .map_or_else(|| vec![entry.clone()], |directory| files.jars_in(directory));
-                jars.iter().try_for_each(|jar| class_path.add_archive(jar, &mut added))?;
+                for jar in &jars {
+                    class_path.add_archive(jar, &mut added)?;
+                }
                 class_path.directories.push(entry);
             }
             vec![name.to_owned()]
@@ -285,7 +294,7 @@ fn runtime_version(java: &str, files: &FileSystem) -> Option<u16> {
         .lines()
         .find_map(|line| line.strip_prefix("JAVA_VERSION="))?
         .trim_matches('"');
-    version.strip_prefix("1.").unwrap_or(version).split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+    version.trim_prefix("1.").split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
 fn check_version(
@@ -325,7 +334,9 @@ fn check_dependencies(target: &str, main_class: &str, class_path: &ClassPath) ->
     };
     let mut pending = vec![main_class.to_owned()];
     let mut visited = BTreeSet::new();
-    let (mut missing, mut is_needed_at_start, mut has_library) = (Vec::new(), false, false);
+    let mut missing = Vec::new();
+    let mut is_needed_at_start = false;
+    let mut has_library = false;
     while let Some(user) = pending.pop() {
         for name in class_path.class(&user).map_or_default(|class| class.references) {
             if RUNTIME_PACKAGES.iter().any(|package| name.starts_with(package))

@@ -77,7 +77,8 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (target, context) = (args.image.to_string(), format!("reading {}", args.image));
+    let target = args.image.to_string();
+    let context = format!("reading {}", args.image);
     let source = if registry::parse_reference(&args.image).is_some() {
         let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
         registries

@@ -43,8 +43,13 @@ impl EditedImage {
             let warning = "the attestations in the index describe the old digests, not the relabelled images";
             cli::warn_with_hint(warning, "set the labels in the build, or attest the images again");
         }
-        self.changes.iter().try_for_each(|change| out.emit(change))?;
-        self.images.iter().try_for_each(|image| out.emit(image))
+        for change in &self.changes {
+            out.emit(change)?;
+        }
+        for image in &self.images {
+            out.emit(image)?;
+        }
+        Ok(())
     }
 }
 
@@ -90,7 +95,9 @@ fn edit_manifest_or_index(
     }
     let index_bytes = source.read_document(root)?;
     let mut index = parse_json(&index_bytes)?;
-    let (mut has_image, mut is_changed, mut has_attestations) = (false, false, false);
+    let mut has_image = false;
+    let mut is_changed = false;
+    let mut has_attestations = false;
     let entries = index.get_mut("manifests").and_then(Value::as_array_mut).into_iter().flatten();
     for (entry, child) in entries.zip(Index::parse(&index_bytes)?.manifests) {
         // BuildKit lists attestations in the index with the platform `unknown`.
@@ -138,8 +145,8 @@ fn edit_image(
     }
     let manifest_bytes = source.read_document(root)?;
     let old_config = Manifest::parse(&manifest_bytes)?.config;
-    let (mut manifest, mut config) =
-        (parse_json(&manifest_bytes)?, parse_json(&source.read_document(&old_config)?)?);
+    let mut manifest = parse_json(&manifest_bytes)?;
+    let mut config = parse_json(&source.read_document(&old_config)?)?;
     let old_labels = extract_labels(&manifest, &config);
 
     update_map(&mut config, &["config", "Labels"], changes.labels, changes.keys_to_remove)?;
@@ -208,7 +215,9 @@ fn update_map(document: &mut Value, path: &[&str], set: &[KeyValue], remove: &[S
     let not_a_map = || Error::Unreadable(format!("`{}` is not a map", path.join(".")));
     let target_map = node.as_object_mut().ok_or_else(not_a_map)?;
     let was_sorted = target_map.keys().is_sorted();
-    remove.iter().for_each(|key| drop(target_map.shift_remove(key)));
+    for key in remove {
+        drop(target_map.shift_remove(key));
+    }
     target_map.extend(set.iter().map(|KeyValue(key, value)| (key.clone(), Value::from(value.as_str()))));
     if was_sorted {
         target_map.sort_keys();
@@ -296,7 +305,8 @@ mod tests {
         }
         let store: Arc<dyn BlobStore> = Arc::new(memory);
         let edit_root = |root: &Descriptor| {
-            let (store, root) = (Arc::clone(&store), root.clone());
+            let store = Arc::clone(&store);
+            let root = root.clone();
             let source = ImageSource { store, root, names: Vec::new(), is_synthesized: false };
             let image_args = ImageArgs { place: "app".parse().unwrap(), platform: None };
             let labels = key_values(&[("a", "1")]);

@@ -67,7 +67,10 @@ pub(crate) fn value_problem(key: &str, value: &str) -> Option<String> {
     }
     let (_, expected_format, is_valid) =
         VALUE_RULES.iter().find(|(name, ..)| key.strip_prefix(OCI_KEY_PREFIX) == Some(name))?;
-    (!is_valid(value)).then(|| format!("{key}={value}: expected {expected_format}"))
+    if is_valid(value) {
+        return None;
+    }
+    Some(format!("{key}={value}: expected {expected_format}"))
 }
 
 /// Checks the required keys, and all keys of the image that start with [`OCI_KEY_PREFIX`].
@@ -144,7 +147,7 @@ fn closest_key(name: &str) -> Option<&'static str> {
     let similarity = |key: &str| similar::TextDiff::from_chars(name, key).ratio();
     let closest =
         VALUE_RULES.iter().map(|(key, ..)| *key).max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
-    (similarity(closest) > 0.7).then_some(closest)
+    if similarity(closest) > 0.7 { Some(closest) } else { None }
 }
 
 /// Detects an unexpanded variable: `$GIT_COMMIT` or `%VERSION%` as the entire value, `${VERSION}` or `{{ .Tag
@@ -154,7 +157,7 @@ fn has_unexpanded_variable(value: &str) -> bool {
         !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
     };
     value.strip_prefix('$').is_some_and(is_identifier)
-        || value.strip_prefix('%').and_then(|rest| rest.strip_suffix('%')).is_some_and(is_identifier)
+        || value.strip_circumfix('%', '%').is_some_and(is_identifier)
         || value.contains("${")
         || value.contains("{{")
 }
@@ -201,9 +204,10 @@ fn is_rfc3339(value: &str) -> bool {
 /// Validates the syntax of an SPDX expression (specification 2.3, annex D). License IDs are not looked up.
 fn is_license(value: &str) -> bool {
     let spaced_expression = value.replace('(', " ( ").replace(')', " ) ");
-    let (mut depth, mut is_complete) = (0_u32, false);
+    let mut depth = 0_u32;
+    let mut is_complete = false;
     let is_license_id = |token: &str| {
-        let token = token.strip_suffix('+').unwrap_or(token);
+        let token = token.trim_suffix('+');
         token.starts_with(|first: char| first.is_ascii_alphanumeric())
             && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte))
     };

@@ -49,7 +49,9 @@ impl CopyJob<'_> {
             error: copy_result.as_ref().err().map(|error| error.code().to_owned()),
             attachments: if copy_result.is_ok() { self.attachments_to_copy().len() as u64 } else { 0 },
         })?;
-        signature.iter().try_for_each(|signature| out.emit(signature))?;
+        if let Some(signature) = &signature {
+            out.emit(signature)?;
+        }
         out.flush()?;
         if copy_result.is_ok() && self.attachments_to_copy().len() < self.attachments.len() {
             let warning =
@@ -102,7 +104,9 @@ impl CopyJob<'_> {
             let is_tag_deferred =
                 (!attachments.is_empty() || self.key.is_some()) && matches!(target, CopyTarget::Registry(_));
             let report = copy_image(name.filter(|_| !is_tag_deferred))?;
-            attachments.iter().try_for_each(|attachment| attachment.copy_to(target, transferred_bytes))?;
+            for attachment in attachments {
+                attachment.copy_to(target, transferred_bytes)?;
+            }
             let signature = self.sign(target)?;
             if is_tag_deferred {
                 copy_image(name)?;

@@ -128,7 +128,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         ));
     }
     // An image of a registry is published already.
-    if let Some(secrets) = secrets.filter(|_| registry::parse_reference(&args.source).is_none()) {
+    if let Some(secrets) = secrets
+        && registry::parse_reference(&args.source).is_none()
+    {
         secrets::refuse_leak(&source, &secrets)?;
     }
     let attachments = list_attachments(args, &registries, &source)?;
@@ -154,7 +156,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         // Prefer a transient error, because a retry may then help for at least one destination.
         let error_index = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
         let error = errors.remove(error_index);
-        errors.iter().for_each(|error| cli::warn(error.to_string()));
+        for error in &errors {
+            cli::warn(error.to_string());
+        }
         return Err(error);
     }
     for error in errors {

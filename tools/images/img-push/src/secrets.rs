@@ -30,8 +30,10 @@ impl Secret {
     }
 
     pub(crate) fn of_password(password: &str) -> Option<Self> {
-        (password.len() >= MIN_PASSWORD_BYTES)
-            .then(|| Self::new("a password of this run", password.as_bytes()))
+        if password.len() < MIN_PASSWORD_BYTES {
+            return None;
+        }
+        Some(Self::new("a password of this run", password.as_bytes()))
     }
 }
 

@@ -102,11 +102,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         OutputFormat::Cyclonedx => out.write(&sbom::cyclonedx(&bom, created_at.as_deref()))?,
         OutputFormat::Spdx => out.write(&sbom::spdx(&bom, created_at.as_deref()))?,
         OutputFormat::Text => {
-            bom.packages.iter().try_for_each(|package| out.emit(&Row::from(package)))?;
+            for package in &bom.packages {
+                out.emit(&Row::from(package))?;
+            }
             out.emit(&bom.list)?;
         }
         OutputFormat::Json => {
-            bom.packages.iter().try_for_each(|package| out.emit(package))?;
+            for package in &bom.packages {
+                out.emit(package)?;
+            }
             out.emit(&bom.list)?;
         }
     }

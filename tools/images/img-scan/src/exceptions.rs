@@ -90,8 +90,8 @@ mod tests {
                 .apply(&ScannedImage::new(&sbom::Bom::default()), &mut vuln);
             vuln.waived
         };
-        let (not_affected, affected) =
-            (document("not_affected", "2026-01-01"), document("affected", "2026-02-01"));
+        let not_affected = document("not_affected", "2026-01-01");
+        let affected = document("affected", "2026-02-01");
         assert_eq!(waived_by(vec![not_affected.clone()]).as_deref(), Some("VEX: not affected"));
         assert_eq!(waived_by(vec![not_affected, affected]), None);
     }

@@ -212,11 +212,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match args.format.report(&scan_result) {
         Some(report) => out.write(report.as_bytes())?,
         None if args.format == OutputFormat::Text => {
-            findings.iter().try_for_each(|vuln| out.emit(&Row::from(vuln)))?;
-            coverage.sets.iter().try_for_each(|set| out.emit(set))?;
+            for vuln in &findings {
+                out.emit(&Row::from(vuln))?;
+            }
+            for set in &coverage.sets {
+                out.emit(set)?;
+            }
         }
         None => {
-            findings.iter().try_for_each(|vuln| out.emit(vuln))?;
+            for vuln in &findings {
+                out.emit(vuln)?;
+            }
             out.emit(&coverage)?;
         }
     }

@@ -48,7 +48,9 @@ impl Scanner<'_> {
             let verdict = owner.map(|owner| DistroVerdict::read(self.database, owner)).transpose()?;
             for hit in vuln_matches {
                 let mut vuln = self.finding(&bom.list.target, packages, hit);
-                verdict.iter().for_each(|verdict| verdict.apply(&mut vuln));
+                if let Some(verdict) = &verdict {
+                    verdict.apply(&mut vuln);
+                }
                 findings.push(vuln);
             }
         }
@@ -76,7 +78,8 @@ impl Scanner<'_> {
                 file: Some(package.location.clone()).filter(|file| !file.is_empty()),
                 line: None,
                 current: Some(package.version.clone()),
-                fix: update_advice.or_else(|| hit.is_malware.then(|| format!("remove {name}"))),
+                fix: update_advice
+                    .or_else(|| if hit.is_malware { Some(format!("remove {name}")) } else { None }),
                 want: fixed_version,
                 why: hit.summary.unwrap_or_else(|| "no feed describes it".to_owned()),
                 reference: hit.reference,
@@ -138,7 +141,7 @@ impl Scanner<'_> {
     fn advisory_type(&self, package: &Package) -> Option<PackageType> {
         let kind = database_identity(package)?.kind;
         let has_data = || self.database.data_state(kind, None, self.now, self.max_age).0 != DataState::None;
-        (optional_feed(package).is_none() || has_data()).then_some(kind)
+        if optional_feed(package).is_none() || has_data() { Some(kind) } else { None }
     }
 
     /// Names the packages that no feed covers, by directory.
@@ -171,7 +174,7 @@ impl Scanner<'_> {
         let mut groups: BTreeMap<_, (u64, BTreeSet<PackageType>)> = BTreeMap::new();
         for package in &bom.packages {
             let Some(advisory_type) = self.advisory_type(package) else { continue };
-            let distro = package.distro.as_deref().filter(|_| package.kind.is_distro());
+            let distro = if package.kind.is_distro() { package.distro.as_deref() } else { None };
             let (count, advisory_types) = groups.entry((package.kind, distro)).or_default();
             if self.is_unconfirmed_guess(package)? {
                 guessed.push(package.location.clone());
@@ -234,7 +237,10 @@ fn owning_package<'a>(
 ) -> Option<&'a Package> {
     let name = packages[0].owner.as_ref()?;
     let owner = *distro_packages.get(name.as_str())?;
-    packages.iter().all(|package| package.owner.as_ref() == Some(name)).then_some(owner)
+    if !packages.iter().all(|package| package.owner.as_ref() == Some(name)) {
+        return None;
+    }
+    Some(owner)
 }
 
 /// Describes a package set, such as `deb packages of debian-12`.

@@ -87,7 +87,8 @@ pub(crate) fn exploited_list_gap(
     }
 
     // Scans by earlier releases show a missing list only in their findings.
-    let from_findings = || findings.iter().any(|vuln| vuln.exploited.is_none()).then_some(DataState::None);
+    let from_findings =
+        || if findings.iter().any(|vuln| vuln.exploited.is_none()) { Some(DataState::None) } else { None };
     coverage.exploited_data.or_else(from_findings).filter(|state| *state != DataState::Ok)
 }
 
@@ -289,8 +290,9 @@ mod tests {
     #[test]
     fn only_a_waiver_excuses_malware() {
         let mut malware_finding = finding("GHSA-1", Severity::Critical);
-        (malware_finding.malware, malware_finding.finding.want, malware_finding.published) =
-            (true, None, Some(NOW.into()));
+        malware_finding.malware = true;
+        malware_finding.finding.want = None;
+        malware_finding.published = Some(NOW.into());
         let from_old_scan = finding("MAL-2026-1", Severity::Unknown);
         for rules in ["only_fixed: true\n", "grace: {critical: 3d, unknown: 3d}\n", "max: {high: 0}\n"] {
             for vuln in [&malware_finding, &from_old_scan] {

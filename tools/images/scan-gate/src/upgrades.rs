@@ -46,7 +46,7 @@ pub(crate) fn summary(verdict: &Verdict, max_upgrades: usize) -> Vec<String> {
     let upgrades =
         verdict.upgrades.iter().take(max_upgrades).map(|upgrade| format!("  {}", describe(upgrade)));
     let omitted = verdict.upgrades.len().saturating_sub(max_upgrades);
-    let rest = (omitted > 0).then(|| format!("  and {omitted} more"));
+    let rest = if omitted > 0 { Some(format!("  and {omitted} more")) } else { None };
     std::iter::once(headline(verdict)).chain(upgrades).chain(rest).collect()
 }
 

@@ -161,7 +161,9 @@ impl PublicFeed {
                 let now = cli::rfc3339(SystemTime::now()).to_string();
                 let this_year = now.get(..4).and_then(|year| year.parse().ok()).unwrap_or(NVD_FIRST_YEAR);
                 let url = |year: u16| format!("{base}nvdcve-2.0-{year}.json.gz");
-                (NVD_FIRST_YEAR..this_year).try_for_each(|year| cache.require(&url(year)))?;
+                for year in NVD_FIRST_YEAR..this_year {
+                    cache.require(&url(year))?;
+                }
                 // A year's file appears with its first CVE.
                 cache.add_if_present(&url(this_year))
             }
@@ -191,7 +193,8 @@ fn updateinfo_url(cache: &FeedCache, mirror_list: &str) -> Result<String> {
         .ok_or_else(|| Error::invalid(format!("reading {mirror_list}"), "it names no repository with TLS"))?;
     let repository = repository.trim_end_matches('/');
     let url = format!("{repository}/repodata/repomd.xml");
-    let (text, context) = (cache.text(&url)?, format!("reading {url}"));
+    let text = cache.text(&url)?;
+    let context = format!("reading {url}");
     let document = xml::parse(&text).invalid(&context)?;
     let data = xml::children(document.root_element(), "data")
         .find(|data| data.attribute("type") == Some("updateinfo"));

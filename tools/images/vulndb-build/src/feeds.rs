@@ -197,7 +197,9 @@ impl Collector {
                 Err(reason) => *self.counts.left_out.entry(reason).or_default() += 1,
                 Ok(_) if !is_crate => *self.counts.left_out.entry(SkipReason::NoPackage).or_default() += 1,
                 Ok(advisory) => {
-                    item.warnings.iter().for_each(|warning| self.warn(&format!("{location}: {warning}")));
+                    for warning in &item.warnings {
+                        self.warn(&format!("{location}: {warning}"));
+                    }
                     self.builder.add_packed(advisory);
                     self.counts.added_count += 1;
                 }
@@ -218,8 +220,11 @@ impl Collector {
             return Ok(());
         };
         // A record is one line, also for an entry that was indented.
-        let compact =
-            serde_json::from_slice::<serde_json::Value>(bytes).ok().filter(|_| bytes.contains(&b'\n'));
+        let compact = if bytes.contains(&b'\n') {
+            serde_json::from_slice::<serde_json::Value>(bytes).ok()
+        } else {
+            None
+        };
         let compact = compact.map(|entry| entry.to_string());
         let bytes = compact.as_ref().map_or(bytes, String::as_bytes);
         rejects.write(&Reject {
@@ -268,7 +273,9 @@ impl Collector {
     /// Reads one file at a time, because a year unpacks to hundreds of megabytes.
     fn add_nvd(&mut self, feed: &Feed) -> Result<()> {
         let members = list_files(&feed.paths, |name| file_extension(name) == "json")?;
-        let (mut vectors, mut checksums, mut date) = (Vec::new(), Vec::new(), String::new());
+        let mut vectors = Vec::new();
+        let mut checksums = Vec::new();
+        let mut date = String::new();
         for member in &members {
             let (bytes, sha256) = read_decoded(&member.path, MAX_FILE_BYTES)?;
             let timestamp = feed::parse_nvd(&bytes, |cve, vector| vectors.push((cve, vector)));
@@ -342,8 +349,9 @@ mod tests {
     fn future_entry_does_not_set_the_feed_date() {
         let newest =
             |times: &[&str]| newest_time(times.iter().map(ToString::to_string), "2026-12-17T10:00:00Z");
-        let (older_time, newer_time, future) =
-            ("2026-05-01T00:00:00Z", "2026-06-01T00:00:00Z", "2062-06-01T00:00:00Z");
+        let older_time = "2026-05-01T00:00:00Z";
+        let newer_time = "2026-06-01T00:00:00Z";
+        let future = "2062-06-01T00:00:00Z";
         assert_eq!(newest(&[older_time, future, newer_time]).as_deref(), Some(newer_time));
         assert_eq!(newest(&[future]).as_deref(), Some(future));
         assert_eq!(newest(&[]), None);

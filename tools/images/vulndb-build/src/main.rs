@@ -243,7 +243,9 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
     let key = signing_key(args)?;
     create_default_dir(args, path)?;
     let mut collector = Collector::new(args.as_of.clone(), args.reject.as_deref())?;
-    local_feeds.iter().try_for_each(|feed| collector.add_feed(feed))?;
+    for feed in &local_feeds {
+        collector.add_feed(feed)?;
+    }
     let mut failures = add_public_feeds(args, path, &public_feeds, &mut collector)?;
     let (database, counts) = collector.finish()?;
     let is_lost = |name: &str| {
@@ -252,7 +254,9 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
     };
     if let Some(index) = failures.iter().position(|(name, _)| is_lost(name)) {
         let (_, error) = failures.remove(index);
-        failures.iter().for_each(|(_, error)| cli::warn(error.to_string()));
+        for (_, error) in &failures {
+            cli::warn(error.to_string());
+        }
         return Err(error);
     }
     for (name, error) in &failures {
@@ -320,7 +324,10 @@ fn add_public_feeds(
 }
 
 fn create_default_dir(args: &Args, database: &Path) -> cli::Result<()> {
-    let Some(dir) = database.parent().filter(|_| args.output.is_none()) else { return Ok(()) };
+    if args.output.is_some() {
+        return Ok(());
+    }
+    let Some(dir) = database.parent() else { return Ok(()) };
     std::fs::create_dir_all(dir).context(format!("creating {}", dir.display()))
 }
 

@@ -21,9 +21,14 @@ pub(crate) fn shrunken_feeds(
         let new_feed = feeds.iter().find(|new_feed| new_feed.name == old.name)?;
         let lost_count =
             old.records.saturating_sub(new_feed.records + withdrawn.get(&new_feed.name).unwrap_or(&0));
-        (lost_count >= MIN_LOST_ENTRIES && lost_count > old.records / 10).then(|| {
-            format!("the feed {} has shrunk from {} to {} entries", old.name, old.records, new_feed.records)
-        })
+        if lost_count >= MIN_LOST_ENTRIES && lost_count > old.records / 10 {
+            Some(format!(
+                "the feed {} has shrunk from {} to {} entries",
+                old.name, old.records, new_feed.records
+            ))
+        } else {
+            None
+        }
     };
     previous_database.feeds().iter().filter_map(describe).collect()
 }

@@ -78,7 +78,8 @@ impl HolderWatcher {
         let stop = Arc::new(AtomicBool::new(false));
         let started_at = Instant::now();
         let spawn_poller = |node: &Node| {
-            let (node, stop) = (node.clone(), Arc::clone(&stop));
+            let node = node.clone();
+            let stop = Arc::clone(&stop);
             thread::spawn(move || {
                 let mut observations = Vec::new();
                 while !stop.load(Ordering::SeqCst) {
@@ -119,12 +120,15 @@ pub(crate) fn duplicate_time(nodes: &[Vec<Observation>]) -> Duration {
     }
     // At equal times, ends sort before starts, so adjacent intervals do not overlap.
     edges.sort_unstable();
-    let (mut holder_count, mut previous_edge_at, mut total_overlap) = (0, Duration::ZERO, Duration::ZERO);
+    let mut holder_count = 0;
+    let mut previous_edge_at = Duration::ZERO;
+    let mut total_overlap = Duration::ZERO;
     for (at, delta) in edges {
         if holder_count > 1 {
             total_overlap += at.saturating_sub(previous_edge_at);
         }
-        (holder_count, previous_edge_at) = (holder_count + delta, at);
+        holder_count += delta;
+        previous_edge_at = at;
     }
     total_overlap
 }
@@ -144,7 +148,8 @@ pub(crate) fn count_moves(before: Option<usize>, nodes: &[Vec<Observation>], aft
         .collect();
     timeline.sort_unstable();
     let mut node_states = vec![None; nodes.len()];
-    let (mut last_holder, mut move_count) = (before, 0);
+    let mut last_holder = before;
+    let mut move_count = 0;
     for (_, node, has_vip) in timeline {
         node_states[node] = has_vip;
         let mut holders = node_states.iter().enumerate().filter(|(_, has_vip)| **has_vip == Some(true));

@@ -66,7 +66,8 @@ impl Lab {
             let Commands { prepare, inject, heal } = commands;
             let lacks_inject = inject.is_none() && *scenario != Scenario::None;
             let has_empty_command = [prepare, inject, heal].into_iter().flatten().any(Vec::is_empty);
-            let missing_inject_error = lacks_inject.then(|| format!("{}: no `inject`", scenario.name()));
+            let missing_inject_error =
+                if lacks_inject { Some(format!("{}: no `inject`", scenario.name())) } else { None };
             missing_inject_error
                 .into_iter()
                 .chain(has_empty_command.then(|| format!("{}: a command has no words", scenario.name())))

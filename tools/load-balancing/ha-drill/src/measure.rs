@@ -62,8 +62,9 @@ fn longest_gaps(samples: &[Sample], fault_at: Duration) -> (Duration, Duration) 
     if response_times.last().is_none_or(|last| *last < end) {
         response_times.push(end);
     }
-    let (mut outage, mut baseline, mut previous_response_at) =
-        (Duration::ZERO, Duration::ZERO, Duration::ZERO);
+    let mut outage = Duration::ZERO;
+    let mut baseline = Duration::ZERO;
+    let mut previous_response_at = Duration::ZERO;
     for responded_at in response_times {
         let longest_gap = if responded_at >= fault_at { &mut outage } else { &mut baseline };
         *longest_gap = (*longest_gap).max(responded_at.saturating_sub(previous_response_at));
@@ -76,7 +77,8 @@ fn longest_gaps(samples: &[Sample], fault_at: Duration) -> (Duration, Duration) 
 pub(crate) fn summarize_spread(values: impl IntoIterator<Item = f64>) -> Option<Spread> {
     let mut values: Vec<_> = values.into_iter().collect();
     values.sort_by(f64::total_cmp);
-    let (min, max) = (*values.first()?, *values.last()?);
+    let min = *values.first()?;
+    let max = *values.last()?;
     let middle_index = values.len() / 2;
     let median = if values.len() % 2 == 1 {
         values[middle_index]
@@ -211,7 +213,8 @@ mod tests {
 
     #[test]
     fn prediction_without_a_maximum_is_only_a_lower_bound() {
-        let (unbounded, slack) = (PredictedMs { min: 100, max: None }, Duration::from_millis(80));
+        let unbounded = PredictedMs { min: 100, max: None };
+        let slack = Duration::from_millis(80);
         assert!(matches_prediction(1e9, unbounded, slack));
         assert!(!matches_prediction(19.0, unbounded, slack));
         assert!(!matches_prediction(281.0, PredictedMs { min: 100, max: Some(200) }, slack));

@@ -169,7 +169,9 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         return prepared.and(Err(Error::unavailable("starting the clients", stop.reason())));
     }
 
-    let (clock, is_over, stop) = (Clock::start(), &AtomicBool::new(false), &stop);
+    let clock = Clock::start();
+    let is_over = &AtomicBool::new(false);
+    let stop = &stop;
     let server = observers[0].connection.server().to_owned();
     let (command_status, duration, results, application_tallies) = thread::scope(|scope| {
         let application_threads: Vec<_> = applications
@@ -203,7 +205,9 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         .flat_map(Tally::failures)
         .collect();
     failures.sort_by(|a, b| a.begun_ms.total_cmp(&b.begun_ms));
-    failures.into_iter().try_for_each(|failure| out.emit(failure))?;
+    for failure in failures {
+        out.emit(failure)?;
+    }
     let clients: Vec<_> = results.iter().map(|(tally, _)| tally.summary()).collect();
     let failed = clients.iter().map(|client| client.failed).sum();
     let applications: Vec<_> = application_tallies.iter().map(Tally::summary).collect();
@@ -213,7 +217,9 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         (command_status.is_some_and(|status| status != 0), "command-failed"),
         (results.iter().any(|(_, is_clean)| !is_clean), "not-cleaned"),
     ];
-    let error = errors.into_iter().find_map(|(has_occurred, code)| has_occurred.then(|| code.to_owned()));
+    let error = errors
+        .into_iter()
+        .find_map(|(has_occurred, code)| if has_occurred { Some(code.to_owned()) } else { None });
     let answer =
         command_status.filter(|status| *status != 0).map_or(error.is_none().into(), Answer::ChildStatus);
     out.emit(&DrillObservation {

@@ -289,7 +289,9 @@ impl Options {
     fn commands(&self, lab: &Lab) -> Result<Commands> {
         let argv = |option: &Option<Argv>| option.clone().map(|Argv(argv)| argv);
         if self.inject.is_some() {
-            let (prepare, inject, heal) = (argv(&self.prepare), argv(&self.inject), argv(&self.heal));
+            let prepare = argv(&self.prepare);
+            let inject = argv(&self.inject);
+            let heal = argv(&self.heal);
             return Ok(Commands { prepare, inject, heal });
         }
         let commands =

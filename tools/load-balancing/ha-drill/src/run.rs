@@ -134,8 +134,9 @@ impl Drill {
         let expand = |command: &Option<Vec<String>>| {
             command.as_deref().map(|argv| self.lab.expand(argv, node.as_deref())).transpose()
         };
-        let (prepare, inject, heal) =
-            (expand(&self.commands.prepare)?, expand(&self.commands.inject)?, expand(&self.commands.heal)?);
+        let prepare = expand(&self.commands.prepare)?;
+        let inject = expand(&self.commands.inject)?;
+        let heal = expand(&self.commands.heal)?;
         Ok(ExpandedCommands { node, prepare, inject, heal })
     }
 
@@ -173,8 +174,11 @@ impl Drill {
         }
         let samples = load.finish();
         let observations = watcher.finish();
-        let long_lived =
-            (self.long_lived_connections > 0).then(|| summarize_connections(&connections.finish(), fault_at));
+        let long_lived = if self.long_lived_connections > 0 {
+            Some(summarize_connections(&connections.finish(), fault_at))
+        } else {
+            None
+        };
         drop(stress);
         inject_result.map_err(RunError::NotInjected)?;
         if is_cancelled {
@@ -251,8 +255,8 @@ impl Drill {
             errors: stats.error_counts,
             holders_before: measurement.holders_before,
             holders_after: measurement.holders_after,
-            moves: has_nodes.then_some(measurement.vip_moves),
-            duplicate_ms: has_nodes.then(|| duration_ms(measurement.duplicate_time)),
+            moves: if has_nodes { Some(measurement.vip_moves) } else { None },
+            duplicate_ms: if has_nodes { Some(duration_ms(measurement.duplicate_time)) } else { None },
             long_lived: measurement.long_lived,
             client_late_ms_max: duration_ms(stats.max_client_delay),
             inject_ms: duration_ms(measurement.inject_duration),
@@ -302,7 +306,9 @@ impl CpuStress {
 impl Drop for CpuStress {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.threads.drain(..).for_each(|handle| drop(handle.join()));
+        for handle in self.threads.drain(..) {
+            drop(handle.join());
+        }
     }
 }
 

@@ -182,7 +182,8 @@ mod tests {
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(&b"a line\n".repeat(1000)).unwrap();
         let mut lines = LineReader::new(Source::Stdin(OwnedFd::from(reader).into()));
-        let (stop, deadline) = (StopSignal::on_signals().unwrap(), Instant::now() + Duration::from_secs(2));
+        let stop = StopSignal::on_signals().unwrap();
+        let deadline = Instant::now() + Duration::from_secs(2);
         for number in 0..1000 {
             let outcome = lines.next_line(&stop, Some(deadline)).unwrap();
             assert_eq!(outcome, ReadOutcome::Line(b"a line".to_vec()), "{number}");

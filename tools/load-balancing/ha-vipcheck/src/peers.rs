@@ -85,7 +85,7 @@ struct YieldTimer {
 impl YieldTimer {
     fn observe(&mut self, is_peer_better: bool, now: Instant) {
         self.failed_handovers += u32::from(self.has_expired && !is_peer_better);
-        self.better_since = is_peer_better.then(|| self.better_since.unwrap_or(now));
+        self.better_since = if is_peer_better { Some(self.better_since.unwrap_or(now)) } else { None };
         let delay = (MIN_YIELD_DELAY * 10_u32.saturating_pow(self.failed_handovers)).min(MAX_YIELD_DELAY);
         self.has_expired = self.better_since.is_some_and(|since| now >= since + delay);
     }
@@ -97,7 +97,8 @@ mod tests {
 
     /// Returns the seconds at which the node yields, given whether a peer is better in each second.
     fn yields_at(seconds: u64, is_peer_better: impl Fn(u64) -> bool) -> Vec<u64> {
-        let (start, mut timer) = (Instant::now(), YieldTimer::default());
+        let start = Instant::now();
+        let mut timer = YieldTimer::default();
         let yields = |second: &u64| {
             timer.observe(is_peer_better(*second), start + Duration::from_secs(*second));
             timer.has_expired

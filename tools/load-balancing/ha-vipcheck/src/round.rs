@@ -38,7 +38,7 @@ impl Checker {
             accept_any_url: args.any,
             vip: args.vip,
             haproxy: args.haproxy_socket.as_ref().map(|path| HaproxyCheck::new(args, path)),
-            pidfile: args.pidfile.clone().filter(|_| !args.watch),
+            pidfile: if args.watch { None } else { args.pidfile.clone() },
             maintenance_file: args.maintenance_file.clone(),
             track_age: args.track_age.clone().map(|file| (file, *args.max_age)),
             api_down: args.api_down_is,
@@ -69,7 +69,7 @@ impl Checker {
         let haproxy = self.haproxy.as_ref().map(|haproxy| haproxy.run(deadline));
         // Before the URLs, since a silent API server uses up the time limit.
         let may_need_fallback = !self.urls.is_empty() || haproxy.as_ref().is_some_and(|check| !check.ok);
-        let fallback = may_need_fallback.then(|| self.fallback.run(false, deadline).pop()).flatten();
+        let fallback = if may_need_fallback { self.fallback.run(false, deadline).pop() } else { None };
         let fallback = fallback.map(|result| Check { name: "fallback".into(), ..result.check });
         let url_results = self.urls.run(vip.as_ref().is_some_and(|vip| vip.local), deadline);
         if let Some(local_failure) = url_results.iter().find(|result| result.cause == Some(Cause::Local)) {
@@ -108,7 +108,7 @@ impl Checker {
             checks,
             elapsed_ms: millis(started_at.elapsed()),
         };
-        let overrun = timed_out.then(|| Instant::now().saturating_duration_since(deadline));
+        let overrun = if timed_out { Some(Instant::now().saturating_duration_since(deadline)) } else { None };
         Ok(RoundResult { verdict, started_at, overrun, is_conclusive })
     }
 }

@@ -52,7 +52,8 @@ impl TrackFile {
     pub(crate) fn heartbeat(&self, ok: bool) -> files::Result<()> {
         // Write only if needed: keepalived rereads the file whenever a writer closes it, but ignores readers.
         let is_current = fs::read(&self.path).is_ok_and(|content| content == file_content(ok));
-        let (now, follow_symlinks) = (TimeSpec::UTIME_NOW, UtimensatFlags::FollowSymlink);
+        let now = TimeSpec::UTIME_NOW;
+        let follow_symlinks = UtimensatFlags::FollowSymlink;
         if is_current && utimensat(AT_FDCWD, &self.path, &now, &now, follow_symlinks).is_ok() {
             return Ok(());
         }

@@ -160,7 +160,8 @@ mod tests {
 
     #[test]
     fn days_left_are_rounded_down_and_negative_after_expiry() {
-        let (now, day) = (SystemTime::now(), Duration::from_hours(24));
+        let now = SystemTime::now();
+        let day = Duration::from_hours(24);
         assert_eq!(days_until(now + day * 2, now), 2);
         assert_eq!(days_until(now + day - Duration::from_secs(1), now), 0);
         assert_eq!(days_until(now - Duration::from_secs(1), now), -1);

@@ -109,8 +109,8 @@ mod tests {
             let urls = [url("local", phase, Some(cause))];
             assert_eq!(reason(&urls, false, ApiDownPolicy::Ok).is_none(), is_tolerated, "{phase} {cause:?}");
         }
-        let (responsive_haproxy, timed_out_urls) =
-            (check("haproxy", "servers", Some("too-few")), [url("local", "tls", Some(Cause::Timeout))]);
+        let responsive_haproxy = check("haproxy", "servers", Some("too-few"));
+        let timed_out_urls = [url("local", "tls", Some(Cause::Timeout))];
         assert_eq!(
             first_failure(&[], Some(&responsive_haproxy), &timed_out_urls, false, ApiDownPolicy::Ok),
             None

@@ -129,7 +129,7 @@ impl Watcher<'_> {
                     retry_at = Some(Instant::now() + RETRY_DELAY);
                 }
             }
-            halfway_at = halfway_at.filter(|_| self.rounds_in_flight > 0);
+            halfway_at = if self.rounds_in_flight > 0 { halfway_at } else { None };
             for due_at in [&mut retry_at, &mut halfway_at] {
                 if due_at.take_if(|due_at| now >= *due_at).is_some() {
                     self.start_round();
@@ -137,7 +137,11 @@ impl Watcher<'_> {
             }
             if now >= next_round_at {
                 self.start_round();
-                halfway_at = (self.debouncer.verdict() == Some(true)).then(|| now + *self.args.interval / 2);
+                halfway_at = if self.debouncer.verdict() == Some(true) {
+                    Some(now + *self.args.interval / 2)
+                } else {
+                    None
+                };
                 self.heartbeat();
                 // Skip missed intervals instead of catching up.
                 next_round_at = (next_round_at + *self.args.interval).max(now);
@@ -186,8 +190,9 @@ impl Watcher<'_> {
         if self.rounds_in_flight >= MAX_ROUNDS_IN_FLIGHT || self.all_processes_exited() {
             return;
         }
-        let (checker, result_sender, timeout) =
-            (Arc::clone(&self.checker), self.result_sender.clone(), *self.args.timeout);
+        let checker = Arc::clone(&self.checker);
+        let result_sender = self.result_sender.clone();
+        let timeout = *self.args.timeout;
         let Ok(mut wake_writer) = self.wake_writer.try_clone() else { return };
         let spawn_result = thread::Builder::new().stack_size(256 << 10).spawn(move || {
             let _ = result_sender.send(checker.run_round(Instant::now() + timeout));
@@ -221,7 +226,8 @@ impl Watcher<'_> {
             self.counts.failed_rounds += u64::from(!verdict.ok);
         }
         let observation = Observation { is_healthy: verdict.ok, started_at, overrun, is_conclusive };
-        let (ok, reason) = (verdict.ok, verdict.reason.clone());
+        let ok = verdict.ok;
+        let reason = verdict.reason.clone();
         let decision = self.debouncer.observe(observation);
         match decision {
             Decision::Unchanged => {}

@@ -20,7 +20,9 @@ pub(crate) fn run(args: &ApplyArgs, stop: &StopSignal, out: &mut Out) -> cli::Re
     let other_node_findings =
         if args.input.force { Vec::new() } else { rendered::other_node_findings(&job.tree, &file_set)? };
     if !other_node_findings.is_empty() {
-        recovered_changes.iter().try_for_each(|rollback| job.report_rollback(rollback))?;
+        for rollback in &recovered_changes {
+            job.report_rollback(rollback)?;
+        }
         return job.steps.out.emit_findings(other_node_findings);
     }
     let stale_findings = rendered::find_stale_files(&job.tree, &mut file_set, args.input.prune)?;
@@ -145,7 +147,8 @@ fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
 
 /// Makes a validation message refer to the file's real path instead of the staged copy.
 fn with_real_path(message: &str, copy: &Path, path: &Path) -> String {
-    let (copy, path) = (copy.display().to_string(), path.display().to_string());
+    let copy = copy.display().to_string();
+    let path = path.display().to_string();
     if message.contains(&copy) { message.replace(&copy, &path) } else { format!("{path}: {message}") }
 }
 
@@ -166,7 +169,9 @@ fn install_and_verify(
         job.steps.failed("install", "install")?;
     }
     install_result.context("installing")?;
-    plan.changes().try_for_each(|change| job.steps.out.emit(change))?;
+    for change in plan.changes() {
+        job.steps.out.emit(change)?;
+    }
     job.steps.done("install")?;
     if !job.reload_and_verify(paths)? {
         return Ok(false);

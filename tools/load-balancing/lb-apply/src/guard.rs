@@ -165,7 +165,8 @@ mod tests {
 
     #[test]
     fn confirmation_window_restarts_after_a_long_verification() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let mut window =
             ConfirmationWindow { timeout: 5 * second, deadline: start + 5 * second, is_verified: false };
         assert!(!window.has_expired(JournalState::Prepared, start + 4 * second));

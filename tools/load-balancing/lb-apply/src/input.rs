@@ -77,7 +77,10 @@ fn validation_error(file: &FileRecord) -> Option<String> {
         _ => return Some(format!("mode `{}` is not octal, such as 0644", file.mode)),
     }
     let sha256 = files::sha256_hex(file.content.as_bytes());
-    (sha256 != file.sha256).then(|| format!("the content has SHA-256 {sha256}, not {}", file.sha256))
+    if sha256 == file.sha256 {
+        return None;
+    }
+    Some(format!("the content has SHA-256 {sha256}, not {}", file.sha256))
 }
 
 #[cfg(test)]

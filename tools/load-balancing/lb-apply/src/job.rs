@@ -89,7 +89,10 @@ impl<'a> Job<'a> {
         for path in &rollback.conflicts {
             cli::warn(format!("undoing {}: changed since by another program, left alone", path.display()));
         }
-        rollback.changes.iter().try_for_each(|change| self.steps.out.emit(change))
+        for change in &rollback.changes {
+            self.steps.out.emit(change)?;
+        }
+        Ok(())
     }
 
     /// Reloads the daemons that use `paths` and verifies the service. Reports a failed step and returns false
@@ -111,7 +114,9 @@ impl<'a> Job<'a> {
     }
 
     fn report_step(&mut self, step: &str, context: &str, errors: &[String]) -> cli::Result<bool> {
-        errors.iter().for_each(|error| cli::warn(format!("{context}: {error}")));
+        for error in errors {
+            cli::warn(format!("{context}: {error}"));
+        }
         let report_result =
             if errors.is_empty() { self.steps.done(step) } else { self.steps.failed(step, step) };
         report_result.map(|()| errors.is_empty())
@@ -137,7 +142,9 @@ impl<'a> Job<'a> {
         if let Ok(rollback) = &rollback {
             self.report_rollback(rollback)?;
         }
-        errors.iter().for_each(|error| cli::warn(format!("rolling back: {error}")));
+        for error in &errors {
+            cli::warn(format!("rolling back: {error}"));
+        }
         let is_restored = errors.is_empty() && rollback.is_ok_and(|rollback| rollback.conflicts.is_empty());
         self.steps.report(
             "rollback",

@@ -58,8 +58,10 @@ impl LiveSettings for Policy {
     fn read(&self, name: &str) -> Result<Option<String>, SettingError> {
         Ok(if name == BOOLEAN_SETTING {
             read_flag(name)
+        } else if Path::new(name).exists() {
+            Some("installed".to_owned())
         } else {
-            Path::new(name).exists().then(|| "installed".to_owned())
+            None
         })
     }
 

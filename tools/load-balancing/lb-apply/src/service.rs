@@ -70,13 +70,15 @@ impl Service {
         add_option("--verify-url", self.verify_url.clone().map(Into::into));
         add_option("--cacert", self.cacert.clone().map(Into::into));
         add_option("--min-up", self.min_up.map(|count| count.to_string().into()));
-        self.vip.iter().for_each(|vip| add_option("--vip", Some(vip.to_string().into())));
+        for vip in &self.vip {
+            add_option("--vip", Some(vip.to_string().into()));
+        }
         args
     }
 
     fn socket_for(&self, paths: &[PathBuf]) -> Option<&Path> {
         let has_haproxy_config = paths.iter().any(|path| Daemon::for_config(path) == Some(Daemon::Haproxy));
-        self.haproxy_master.as_deref().filter(|_| has_haproxy_config)
+        if has_haproxy_config { self.haproxy_master.as_deref() } else { None }
     }
 
     /// Returns keepalived's PID file and configuration path, if the PID file is set and `paths` has the
@@ -219,7 +221,8 @@ fn count_holders(vip: IpAddr) -> Result<usize, balancer::arp_ndp::Error> {
 /// the wait.
 fn reload_haproxy(socket: &Path, step_deadline: &mut StepDeadline) -> Result<(), String> {
     let (sender, receiver) = mpsc::channel();
-    let (master, deadline) = (Socket::new(socket), Instant::now() + step_deadline.remaining());
+    let master = Socket::new(socket);
+    let deadline = Instant::now() + step_deadline.remaining();
     thread::spawn(move || sender.send(master.reload(deadline)));
     loop {
         match receiver.try_recv() {

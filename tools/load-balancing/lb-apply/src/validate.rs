@@ -130,8 +130,8 @@ fn strip_log_prefix(line: &str) -> Option<String> {
     }
     let message =
         line.strip_prefix('[').and_then(|rest| rest.split_once(") : ")).map_or(line, |(_, text)| text);
-    let message = message.strip_prefix("config : ").unwrap_or(message).trim();
-    (!message.is_empty()).then(|| message.to_owned())
+    let message = message.trim_prefix("config : ").trim();
+    if message.is_empty() { None } else { Some(message.to_owned()) }
 }
 
 #[cfg(test)]

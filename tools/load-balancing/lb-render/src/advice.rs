@@ -30,7 +30,7 @@ pub(crate) fn findings(document: &str, setups: &[BalancerSetup]) -> Vec<Finding>
         current: Some(format!("{} ms", timing.advert_ms)),
         want: Some(RECOMMENDED_ADVERT_INTERVALS.into()),
         why: format!("a silent holder is missed for {}", format_detection_times(&timing)),
-        fix: is_unusual.then(|| "set load_balancing.advert_ms".into()),
+        fix: if is_unusual { Some("set load_balancing.advert_ms".into()) } else { None },
         reference: Some("RFC 5798 section 6.1".into()),
     };
     if setups[0].watch {

@@ -46,8 +46,8 @@ pub(crate) fn draw(predictions: &[Prediction]) -> String {
             );
             previous_vips = Some(&outcome.vips);
         }
-        let (old_holders, new_holders) =
-            (format_holders(outcome.holders_before.as_ref()), format_holders(outcome.holders_after.as_ref()));
+        let old_holders = format_holders(outcome.holders_before.as_ref());
+        let new_holders = format_holders(outcome.holders_after.as_ref());
         let row = format!(
             "  {:18}  {old_holders:left_width$} {} {new_holders:right_width$}",
             title(&prediction.case),
@@ -84,12 +84,15 @@ fn format_holders(names: Option<&Vec<String>>) -> String {
 /// the same.
 fn arrow(prediction: &Prediction, outcome: &FailoverOutcome) -> String {
     let is_same_holder = outcome.holders_before == outcome.holders_after;
-    let label = match (prediction.min_ms, prediction.max_ms, outcome.partial) {
-        _ if prediction.unknown => "unknown".into(),
-        (_, None, _) => "never again".into(),
-        (_, _, Some(partial)) if is_same_holder => format_partial_outage(partial),
-        (0, Some(0), _) => "at once".into(),
-        (min, Some(max), _) => format_seconds(min, max),
+    let label = if prediction.unknown {
+        "unknown".into()
+    } else {
+        match (prediction.min_ms, prediction.max_ms, outcome.partial) {
+            (_, None, _) => "never again".into(),
+            (_, _, Some(partial)) if is_same_holder => format_partial_outage(partial),
+            (0, Some(0), _) => "at once".into(),
+            (min, Some(max), _) => format_seconds(min, max),
+        }
     };
     let (shaft_char, arrow_head) = if is_same_holder { ('=', "===") } else { ('-', "-->") };
     let padding = 24_usize.saturating_sub(label.chars().count());
@@ -129,7 +132,8 @@ mod tests {
             holders_after: after.map(|name| vec![name.into()]),
             partial: None,
         };
-        let (formula, why) = (String::new(), "because".into());
+        let formula = String::new();
+        let why = "because".into();
         let (min_ms, max_ms) = ms.unwrap_or_default();
         Prediction {
             case: case.into(),

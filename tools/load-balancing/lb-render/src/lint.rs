@@ -26,7 +26,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let answer = out.emit_findings(findings)?;
     let predictions = predict(&files).map_err(|errors| Error::invalid_all("reading", errors))?;
     if out.is_json() {
-        predictions.iter().try_for_each(|prediction| out.emit(prediction))?;
+        for prediction in &predictions {
+            out.emit(prediction)?;
+        }
     } else {
         // Flush the buffered findings table, so that it precedes the diagram.
         out.flush()?;

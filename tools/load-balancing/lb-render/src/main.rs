@@ -195,7 +195,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut setups = build_setups(args, &platform)?;
     if let Some(directory) = &args.current_sysctls {
         let backlog = Backlog::at_least_current(directory)?;
-        setups.iter_mut().for_each(|setup| setup.backlog = backlog);
+        for setup in &mut setups {
+            setup.backlog = backlog;
+        }
     }
     let selected_setups =
         setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
@@ -215,13 +217,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
     }
     if args.out.is_none() {
-        advice::findings(&args.document.to_string(), &setups)
-            .iter()
-            .try_for_each(|finding| out.emit(finding))?;
-        advice::worst_case_timing(&setups)
-            .predictions()
-            .iter()
-            .try_for_each(|prediction| out.emit(prediction))?;
+        for finding in &advice::findings(&args.document.to_string(), &setups) {
+            out.emit(finding)?;
+        }
+        for prediction in &advice::worst_case_timing(&setups).predictions() {
+            out.emit(prediction)?;
+        }
         if !setups[0].listeners.is_empty() {
             out.emit(&failover::address_stays_without_api())?;
         }
@@ -234,8 +235,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn build_setups(args: &Args, platform: &Platform) -> cli::Result<Vec<BalancerSetup>> {
     let context = format!("reading {}", args.document);
     let names: Vec<_> = platform.balancers().map(|host| host.name.as_str()).collect();
+    if names.is_empty() {
+        return Err(Error::invalid(context, "no host has the role lb"));
+    }
     match &args.node {
-        _ if names.is_empty() => Err(Error::invalid(context, "no host has the role lb")),
         Some(node) if !names.contains(&node.as_str()) => {
             let message = format!("{node} is not a load balancer");
             Err(Error::invalid(context, message)

@@ -95,9 +95,10 @@ impl Renderer {
 
     pub(crate) fn render_all(&self, setup: &BalancerSetup) -> Result<Vec<FileRecord>, Error> {
         let launchers = if setup.static_pod { &POD_TEMPLATES } else { &SERVICE_TEMPLATES };
-        let watcher = setup.watch.then_some(&VIPCHECK_TEMPLATE);
+        let watcher = if setup.watch { Some(&VIPCHECK_TEMPLATE) } else { None };
         // The images of haproxy have upstream's fix.
-        let icmp_filter = (!setup.static_pod && !setup.listeners.is_empty()).then_some(&LISTENERS_TEMPLATE);
+        let icmp_filter =
+            if !setup.static_pod && !setup.listeners.is_empty() { Some(&LISTENERS_TEMPLATE) } else { None };
         let templates = [&HAPROXY_TEMPLATE, &KEEPALIVED_TEMPLATE, &SYSCTL_TEMPLATE]
             .into_iter()
             .chain(watcher)
@@ -206,8 +207,8 @@ mod tests {
     #[test]
     fn each_listener_has_only_its_own_options() {
         let document = edited_example(&[LISTENERS]);
-        let (plain, proxied) =
-            (section(&document, "backend workers-apiservers"), section(&document, "backend workers-https"));
+        let plain = section(&document, "backend workers-apiservers");
+        let proxied = section(&document, "backend workers-https");
         for option in ["send-proxy-v2", "port 32000", "httpchk"] {
             assert!(has_line(&proxied, option) && !has_line(&plain, option), "{option}");
         }

@@ -50,7 +50,7 @@ fn default_tools_dir() -> &'static str {
 /// Accepts only absolute paths that need no quoting in any of the rendered files.
 fn parse_absolute_path(text: &str) -> Result<String, String> {
     let is_safe = |c: char| c.is_ascii_alphanumeric() || "/._-+:@".contains(c);
-    match text.strip_suffix('/').unwrap_or(text) {
+    match text.trim_suffix('/') {
         path if path.starts_with('/') && path.chars().all(is_safe) && !path.contains("..") => {
             Ok(path.to_owned())
         }
@@ -272,7 +272,9 @@ fn fallback_options(balancing: &LoadBalancing, family: &FamilySetup, port: u16) 
     let peer_option = |peer: &IpAddr| format!(" --peer-url https://{}/readyz", SocketAddr::new(*peer, port));
     let mut options = vec![format!(" --fallback-url http://127.0.0.1:{}/listeners", balancing.health_port)];
     options.extend(family.peers.iter().map(peer_option));
-    options.extend((!family.peers.is_empty()).then(|| format!(" --vip {}", family.vip)));
+    if !family.peers.is_empty() {
+        options.push(format!(" --vip {}", family.vip));
+    }
     options.concat()
 }
 

@@ -148,15 +148,21 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let haproxy = Haproxy::new(args)?;
     let answer = match &args.command {
         Some(Command::Show { backend }) => {
-            haproxy.servers(backend.as_deref())?.iter().try_for_each(|server| out.emit(server))?;
+            for server in &haproxy.servers(backend.as_deref())? {
+                out.emit(server)?;
+            }
             Answer::Yes
         }
         Some(Command::Workers) => {
-            haproxy.workers()?.iter().try_for_each(|worker| out.emit(worker))?;
+            for worker in &haproxy.workers()? {
+                out.emit(worker)?;
+            }
             Answer::Yes
         }
         Some(Command::Metrics) => {
-            haproxy.collect_metrics()?.iter().try_for_each(|metric| out.emit(metric))?;
+            for metric in &haproxy.collect_metrics()? {
+                out.emit(metric)?;
+            }
             Answer::Yes
         }
         Some(Command::Drain(state_args)) => {
@@ -169,7 +175,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             server_state::set_state(&haproxy, AdminState::Ready, state_args, out)?
         }
         None if args.assertions.is_empty() && args.metrics_file.is_none() => {
-            haproxy.servers(None)?.iter().try_for_each(|server| out.emit(server))?;
+            for server in &haproxy.servers(None)? {
+                out.emit(server)?;
+            }
             Answer::Yes
         }
         None => Answer::Yes,

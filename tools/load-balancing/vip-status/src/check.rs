@@ -147,7 +147,7 @@ pub(crate) fn add_verdict(record: Vip, options: &CheckArgs, keepalived: &LocalKe
     let instance = keepalived.instance(record.vip);
     let name = instance.map(|instance| instance.name.clone());
     let is_master = keepalived.is_master(record.vip);
-    let comparable_is_master = is_master.filter(|_| record.local || instance.is_some());
+    let comparable_is_master = if record.local || instance.is_some() { is_master } else { None };
     let last_transition_at = instance.and_then(|instance| instance.last_transition);
     let history_source = options.state_file.as_deref().zip(name.as_deref());
     Vip {
@@ -236,7 +236,8 @@ mod tests {
 
     #[test]
     fn names_a_holder_by_its_peer_address() {
-        let (a, b) = (Mac([2, 0, 0, 0, 0, 1]), Mac([2, 0, 0, 0, 0, 2]));
+        let a = Mac([2, 0, 0, 0, 0, 1]);
+        let b = Mac([2, 0, 0, 0, 0, 2]);
         let peer_address: IpAddr = "10.77.0.11".parse().unwrap();
         let peers = [Peer { name: "lb1".into(), address: peer_address }];
         let macs_by_address = BTreeMap::from([(peer_address, vec![a])]);

@@ -18,7 +18,9 @@ pub(crate) fn run(query: &Query, mut keepalived: LocalKeepalived, out: &mut Out)
     let stop = process::StopSignal::on_signals().unavailable("catching signals")?;
     let mut previous_records: Vec<Vip> = Vec::new();
     let mut refreshed_at = Instant::now();
-    let (mut checks, mut changes, mut failed_checks) = (0.0, 0.0, 0.0);
+    let mut checks = 0.0;
+    let mut changes = 0.0;
+    let mut failed_checks = 0.0;
     let mut last_result = Ok(Vec::new());
     loop {
         let started_at = Instant::now();

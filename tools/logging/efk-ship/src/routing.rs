@@ -29,7 +29,9 @@ impl IndexTemplate {
         if !name.contains(['{', '}']) || name.starts_with('<') {
             return Ok(None);
         }
-        let (mut selector, mut placeholders, mut rest) = (FieldSelector::new(), Vec::new(), name);
+        let mut selector = FieldSelector::new();
+        let mut placeholders = Vec::new();
+        let mut rest = name;
         let literal = |text: &str| match text.chars().find(|c| !is_allowed(*c)) {
             Some(c) => Err(format!("the name of an index cannot have `{c}`")),
             None => Ok(text.to_owned()),

@@ -47,7 +47,7 @@ pub(crate) fn ship(args: &Args, lines: Lines, stop: &Arc<StopSignal>) -> cli::Re
     let options = http_client::Options { servers: args.url.all(), ..args.transport.client_options()? };
     let template =
         IndexTemplate::parse(&args.index).map_err(|reason| Error::invalid("reading --index", reason))?;
-    let fixed_index = template.is_none().then_some(args.index.as_str());
+    let fixed_index = if template.is_none() { Some(args.index.as_str()) } else { None };
     let connect = |_| {
         let client = Client::new(&options).context(format!("asking {}", args.url))?;
         let server = args.url.first();
@@ -233,8 +233,8 @@ impl Shipper {
                 "es-query --index 'STREAM::failures' shows them with the reason",
             );
         }
-        let (refused, unsent_count) =
-            (rejected + in_failure_store, read - created - duplicates - rejected - in_failure_store);
+        let refused = rejected + in_failure_store;
+        let unsent_count = read - created - duplicates - rejected - in_failure_store;
         let summary = format!(
             "{read} in = {created} put + {duplicates} there already + {refused} rejected + {unsent_count} not sent; {retried} sent again"
         );

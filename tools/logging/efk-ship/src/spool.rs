@@ -76,7 +76,9 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         }
         has_more = lines.fill().context(&context);
     }
-    if let Some(line) = lines.unterminated_line().filter(|_| matches!(has_more, Ok(false))) {
+    if let Some(line) = lines.unterminated_line()
+        && matches!(has_more, Ok(false))
+    {
         spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOL_CONTEXT)?;
         spool.mark(&state).context(SPOOL_CONTEXT)?;
     }

@@ -29,11 +29,15 @@ pub(crate) struct WorkerPool {
 impl WorkerPool {
     /// Starts one worker for each element of `indexes`. Each has its own connection to `server`.
     pub(crate) fn new(indexes: Vec<Index>, server: &str, stop: &Arc<StopSignal>) -> Self {
-        let ((requests, queue), (results, completed)) = (channel::<Bulk>(), channel());
-        let (queue, worker_count) = (Arc::new(Mutex::new(queue)), indexes.len());
+        let (requests, queue) = channel::<Bulk>();
+        let (results, completed) = channel();
+        let queue = Arc::new(Mutex::new(queue));
+        let worker_count = indexes.len();
         let has_warned = Arc::new(AtomicBool::new(false));
         for index in indexes {
-            let (queue, results, has_warned) = (Arc::clone(&queue), results.clone(), Arc::clone(&has_warned));
+            let queue = Arc::clone(&queue);
+            let results = results.clone();
+            let has_warned = Arc::clone(&has_warned);
             let server = server.to_owned();
             thread::spawn(move || {
                 loop {

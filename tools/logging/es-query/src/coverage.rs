@@ -45,8 +45,10 @@ impl Coverage {
             Some(format!("{missing_shards} of {total} shards did not respond{cause}"))
         } else if missing_clusters > 0 {
             Some(format!("{missing_clusters} remote clusters did not respond in full"))
+        } else if self.timed_out {
+            Some("the search timed out on the server".to_owned())
         } else {
-            self.timed_out.then(|| "the search timed out on the server".to_owned())
+            None
         }
     }
 }

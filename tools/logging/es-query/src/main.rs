@@ -210,7 +210,8 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
         serde_json::from_str(body.get()).unavailable(&context)
     };
     let mut page = read_page(client.query(&Request::post_json(&url, body.to_string()))?)?;
-    let (total_hits, mut printed_count) = (page.hits.total.value, 0);
+    let total_hits = page.hits.total.value;
+    let mut printed_count = 0;
     loop {
         let remaining_hits = usize::try_from(args.limit - printed_count).unwrap_or(usize::MAX);
         for Hit { id, source } in page.hits.hits.iter().take(remaining_hits) {

@@ -126,12 +126,14 @@ impl Inspection<'_> {
         let entries: Option<Vec<Value>> = self.cluster.get_field(&path, "index_templates")?;
         let mut claims = Vec::new();
         for entry in entries.iter().flatten() {
-            let (id, template) = (self.cluster.field(&path, entry, "name")?, &entry["index_template"]);
+            let id = self.cluster.field(&path, entry, "name")?;
+            let template = &entry["index_template"];
             let claim = PatternClaim { id, ..self.cluster.field(&path, entry, "index_template")? };
             if self.is_in_document(&claim.id) {
                 continue;
             }
-            if let Some(stream) = claim.id.strip_prefix(ID_PREFIX).filter(|_| uses_common_component(template))
+            if let Some(stream) = claim.id.strip_prefix(ID_PREFIX)
+                && uses_common_component(template)
             {
                 self.check_unlisted_stream(stream, &claim, owner(template));
             }
@@ -271,7 +273,8 @@ impl Inspection<'_> {
         data_stream: &DataStream,
         stream: Option<(&str, &Stream)>,
     ) -> Result<()> {
-        let (target, indexes) = (&data_stream.name, self.cluster.managed_indexes(data_stream)?);
+        let target = &data_stream.name;
+        let indexes = self.cluster.managed_indexes(data_stream)?;
         let Some((name, stream)) = stream else {
             let mut ids = indexes.values().filter_map(|index| index.policy_id.as_deref());
             let is_active = |id: &&str| {
@@ -282,7 +285,8 @@ impl Inspection<'_> {
             }
             return Ok(());
         };
-        let (id, desired_policy) = (format!("{ID_PREFIX}{name}"), objects::ism_policy(stream, None));
+        let id = format!("{ID_PREFIX}{name}");
+        let desired_policy = objects::ism_policy(stream, None);
         let mut indexes_by_difference: BTreeMap<(String, &str), Vec<&str>> = BTreeMap::new();
         for (index, state) in &indexes {
             let difference = match (&state.policy_id, state.outdated_copy(&desired_policy["policy"])) {
@@ -326,10 +330,14 @@ impl Inspection<'_> {
             let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
                 let setting_value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
                 let setting_value = setting_value.and_then(Value::as_str).unwrap_or("none");
-                (setting_value != desired).then(|| format!("{}: {setting_value}", index.index_name))
+                if setting_value == desired {
+                    None
+                } else {
+                    Some(format!("{}: {setting_value}", index.index_name))
+                }
             });
             let indexes: Vec<_> = indexes.collect();
-            (!indexes.is_empty()).then(|| summarize(&indexes))
+            if indexes.is_empty() { None } else { Some(summarize(&indexes)) }
         };
         let update_request = |setting: &str, setting_value: &str| {
             format!("PUT /{target}/_settings {{\"index.{setting}\":\"{setting_value}\"}}")
@@ -344,8 +352,8 @@ impl Inspection<'_> {
             self.report(finding, update_request("number_of_replicas", &replicas));
         }
         // The shards of an index are fixed, so only the write index counts.
-        let (shards, older_indexes) =
-            (stream.shards.to_string(), data_stream.indices.len().saturating_sub(1));
+        let shards = stream.shards.to_string();
+        let older_indexes = data_stream.indices.len().saturating_sub(1);
         if let Some(current) = describe_differing_indexes("/number_of_shards", &shards, older_indexes) {
             let finding = INDEX_SETTINGS_RULE
                 .pass_if(target, false)
@@ -380,8 +388,8 @@ impl Inspection<'_> {
         let path = format!("/{}/_mapping", percent_encode(index, ""));
         let Some(response) = self.cluster.get_field(&path, index)? else { return Ok(()) };
         let mappings = &self.cluster.field(&path, &response, "mappings")?;
-        let (live_fields, desired_fields) =
-            (flatten_fields(mappings), objects::index_fields(stream, self.kind));
+        let live_fields = flatten_fields(mappings);
+        let desired_fields = objects::index_fields(stream, self.kind);
         let type_of = |field: Option<&Value>| {
             field.and_then(|field| field["type"].as_str()).unwrap_or("object").to_owned()
         };

@@ -155,7 +155,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         ObjectCommand::Undo { .. } => ServerKind::default(),
     };
-    let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
+    let document = RefCell::new(Document::default());
+    let rejection = RefCell::new(None);
     let read_document = |input: &Input| {
         let mut parsed_document = input.parse_document(document::parse)?;
         if let Some((_, password)) = &mut parsed_document.shipper {
@@ -173,7 +174,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let user_updates = RefCell::new(None);
     let open_store = |options: &ServerOptions, limits: &RunContext| {
-        let (admin, document) = (options.server.client(limits)?, document.take());
+        let admin = options.server.client(limits)?;
+        let document = document.take();
         if let Some((user, location)) = &document.shipper {
             let password = cli::read_shared_password(location)?;
             let client = options.server.client_as(user, &password, limits)?;

@@ -132,9 +132,9 @@ fn merge_ism_actions(live: &Value, desired: &Value) -> Vec<Value> {
             (_, None) => actions.retain(|action| !is_kind(action)),
             (None, Some(desired)) => actions.push(desired.clone()),
             (Some(position), Some(desired)) if kind == "rollover" => {
-                ROLLOVER_CONDITIONS.iter().for_each(|condition| {
+                for condition in &ROLLOVER_CONDITIONS {
                     copy_at(&mut actions[position], desired, &format!("/rollover/{condition}"));
-                });
+                }
             }
             (Some(_), Some(_)) => {}
         }
@@ -158,9 +158,10 @@ fn merge_index_template(template: &mut Value, desired: &Value) {
             std::iter::once(COMMON_COMPONENT.into()).chain(other_components).collect::<Vec<Value>>().into();
     }
 
-    let (live_mappings, desired_mappings) =
-        (&template["template"]["mappings"], &desired["template"]["mappings"]);
-    let (live_fields, replaced_fields) = (flatten_fields(live_mappings), managed_fields(live_mappings));
+    let live_mappings = &template["template"]["mappings"];
+    let desired_mappings = &desired["template"]["mappings"];
+    let live_fields = flatten_fields(live_mappings);
+    let replaced_fields = managed_fields(live_mappings);
     let mut merged_fields = live_fields.clone();
     merged_fields.retain(|name, _| !replaced_fields.contains_key(name));
     merged_fields.extend(managed_fields(desired_mappings));
@@ -286,7 +287,8 @@ mod tests {
         ];
         for kind in [ServerKind::Elasticsearch, ServerKind::Opensearch] {
             for setting in settings {
-                let (old_objects, new_objects) = (render(kind, setting), render(kind, ""));
+                let old_objects = render(kind, setting);
+                let new_objects = render(kind, "");
                 assert!(
                     !is_same(&old_objects[0], &new_objects[0]) || !is_same(&old_objects[1], &new_objects[1]),
                     "{kind:?} {setting}"
@@ -324,8 +326,8 @@ mod tests {
 
     #[test]
     fn restoring_a_policy_keeps_the_foreign_phases_of_both_versions() {
-        let ([mut earlier, _], [mut live, _]) =
-            (render(ServerKind::Elasticsearch, ""), render(ServerKind::Elasticsearch, "keep: 9d"));
+        let [mut earlier, _] = render(ServerKind::Elasticsearch, "");
+        let [mut live, _] = render(ServerKind::Elasticsearch, "keep: 9d");
         earlier["policy"]["phases"]["warm"] = json!({"min_age": "2d"});
         live["policy"]["phases"]["cold"] = json!({"min_age": "5d"});
         let restored_policy = restore(&live, &earlier);

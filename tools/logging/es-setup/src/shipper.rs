@@ -87,7 +87,8 @@ pub(crate) fn plan(
     } else if live_owner.is_none() {
         return Ok(Vec::new());
     }
-    let (role, mut updates) = (format!("{ID_PREFIX}{owner}-shipper"), Vec::new());
+    let role = format!("{ID_PREFIX}{owner}-shipper");
+    let mut updates = Vec::new();
     let names = document.active_streams().flat_map(|(_, stream)| stream.names.clone()).collect();
     let grants = [Grant { names, privileges: PRIVILEGES.map(String::from).into() }];
     let role_path = format!("_security/role/{role}");

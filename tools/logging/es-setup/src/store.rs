@@ -120,7 +120,7 @@ impl<'a> Store<'a> {
 
 /// The stream in the document that a policy or an index template belongs to.
 fn stream_of(name: &str) -> Option<&str> {
-    let name = name.strip_suffix(ISM_TEMPLATE_SUFFIX).unwrap_or(name);
+    let name = name.trim_suffix(ISM_TEMPLATE_SUFFIX);
     name.rsplit_once('/').filter(|(path, _)| *path != "_component_template")?.1.strip_prefix(ID_PREFIX)
 }
 

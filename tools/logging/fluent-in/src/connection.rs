@@ -249,7 +249,8 @@ impl<'a> Connection<'a> {
             let Ok(mut buffer) = stored_receiver.recv() else { return Ok(false) };
             buffer.clear();
             buffer.shrink_to(READ_BUFFER_BYTES);
-            (self.rows.bytes, self.decompression_permit) = (buffer, None);
+            self.rows.bytes = buffer;
+            self.decompression_permit = None;
         }
         if !self.acks.is_empty() {
             let acks = std::mem::take(&mut self.acks);

@@ -53,7 +53,9 @@ impl RecentChunks {
     /// Encodes all fingerprints as one hex string, oldest first.
     fn to_hex(&self) -> String {
         let mut hex = String::with_capacity(self.insertion_order.len() * 16);
-        self.insertion_order.iter().for_each(|fingerprint| HEXLOWER.encode_append(&fingerprint.0, &mut hex));
+        for fingerprint in &self.insertion_order {
+            HEXLOWER.encode_append(&fingerprint.0, &mut hex);
+        }
         hex
     }
 

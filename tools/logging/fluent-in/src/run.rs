@@ -60,7 +60,8 @@ fn receive_batches(
     stop: &StopSignal,
     update_metrics: &impl Fn(&Sink) -> cli::Result<()>,
 ) -> cli::Result<()> {
-    let (mut metrics_written_at, mut stop_requested_at) = (Instant::now(), None::<Instant>);
+    let mut metrics_written_at = Instant::now();
+    let mut stop_requested_at = None::<Instant>;
     while sink.is_open() {
         if stop.is_requested()
             && stop_requested_at.get_or_insert_with(Instant::now).elapsed() >= SHUTDOWN_GRACE_PERIOD

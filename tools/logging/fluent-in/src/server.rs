@@ -96,8 +96,9 @@ impl Server {
             cli::warn_with_hint(format!("{peer}: too many connections"), "allow more with --connections");
             return;
         };
-        let (shared, stop, refused) =
-            (Arc::clone(&self.shared), Arc::clone(&self.stop), Arc::clone(&self.refused_connections));
+        let shared = Arc::clone(&self.shared);
+        let stop = Arc::clone(&self.stop);
+        let refused = Arc::clone(&self.refused_connections);
         let batches = batches.clone();
         let serve = move || {
             if let Err(ConnectionError { reason, hint }) =

@@ -52,7 +52,9 @@ pub(crate) struct Sink<'a> {
 
 impl<'a> Sink<'a> {
     pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        let (mut recent_chunks, mut spool, mut state_lock) = (RecentChunks::default(), None, None);
+        let mut recent_chunks = RecentChunks::default();
+        let mut spool = None;
+        let mut state_lock = None;
         if let Some(path) = &args.state {
             let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
             recent_chunks =
@@ -96,7 +98,9 @@ impl<'a> Sink<'a> {
 
     /// Writes the events of a batch, except those of duplicate chunks.
     fn write_batch(&mut self, batch: &EventBatch) -> cli::Result<()> {
-        let (mut start, mut end, mut event_count) = (0, 0, 0);
+        let mut start = 0;
+        let mut end = 0;
+        let mut event_count = 0;
         for chunk in &batch.chunks {
             self.counts.chunks += 1;
             self.counts.events += chunk.event_count;
@@ -106,7 +110,8 @@ impl<'a> Sink<'a> {
                 self.counts.duplicate_chunks += 1;
                 self.counts.duplicate_events += chunk.event_count;
                 self.write_rows(&batch.rows[start..end], event_count)?;
-                (start, event_count) = (chunk.end_offset, 0);
+                start = chunk.end_offset;
+                event_count = 0;
             }
             end = chunk.end_offset;
         }
@@ -130,7 +135,10 @@ impl<'a> Sink<'a> {
     /// Closes the spool at the end of the run.
     pub(crate) fn finish(&mut self, stop: &StopSignal) -> cli::Result<()> {
         let state = State::new(&self.recent_chunks);
-        self.spool.take().map_or(Ok(()), |spool| batch_options::finish(spool, &state, stop, true))
+        if let Some(spool) = self.spool.take() {
+            batch_options::finish(spool, &state, stop, true)?;
+        }
+        Ok(())
     }
 }
 

@@ -47,13 +47,14 @@ impl Credentials {
             hostname,
             shared_key: args.shared_key.as_ref().map(read_secret).transpose()?,
             login: login.transpose()?,
-            tls: has_tls.then(|| tls_config(args)).transpose()?,
+            tls: if has_tls { Some(tls_config(args)?) } else { None },
         })
     }
 }
 
 fn tls_config(args: &AuthArgs) -> cli::Result<Arc<ClientConfig>> {
-    let (trust, identity) = (args.certificates.trust()?, args.certificates.identity()?);
+    let trust = args.certificates.trust()?;
+    let identity = args.certificates.identity()?;
     tls::client_config(&trust, identity.as_ref()).map(Arc::new).context("reading certificates")
 }
 

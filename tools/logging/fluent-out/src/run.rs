@@ -169,7 +169,8 @@ impl Forwarder<'_> {
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn report_counts(&self, has_failed: bool) -> cli::Result<()> {
-        let (read, rejected) = (self.events_read, self.events_rejected);
+        let read = self.events_read;
+        let rejected = self.events_rejected;
         let Sender { acknowledged_events, retried_events, .. } = self.sender;
         let unsent_count = read - acknowledged_events - rejected;
         let summary = format!(

@@ -107,7 +107,8 @@ impl<'a> Sender<'a> {
         {
             self.acknowledged_events += message.event_count;
             self.retry.reset();
-            (self.failures, self.permanent_failures) = (0, 0);
+            self.failures = 0;
+            self.permanent_failures = 0;
             self.last_warning.clear();
         }
     }

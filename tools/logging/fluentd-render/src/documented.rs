@@ -127,7 +127,8 @@ const FLUENT_BIT_OPTIONS: [(&str, &str); 5] = [
 ///
 /// <https://docs.fluentd.org/configuration/config-file>
 fn parse_sections(text: &str) -> Vec<(String, String, Vec<String>)> {
-    let (mut open_sections, mut closed_sections) = (Vec::<(String, String, Vec<String>)>::new(), Vec::new());
+    let mut open_sections = Vec::<(String, String, Vec<String>)>::new();
+    let mut closed_sections = Vec::new();
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(name) = line.strip_prefix("</") {
             let section = open_sections.pop().unwrap_or_else(|| panic!("{line} closes nothing"));

@@ -111,7 +111,8 @@ impl Engine {
 
 impl Setup {
     pub(crate) fn new(platform: &Platform, options: &Options) -> cli::Result<Self> {
-        let (engine, logging) = (options.engine, platform.logging.as_ref());
+        let engine = options.engine;
+        let logging = platform.logging.as_ref();
         let default_index =
             || logging.map_or_else(|| DEFAULT_INDEX.to_owned(), |_| platform.log_stream("pods"));
         let index = options.index.clone().unwrap_or_else(default_index);
@@ -231,7 +232,9 @@ fn document_ca_file(platform: &Platform) -> Option<PathBuf> {
 
 fn read_ca(path: &Path) -> cli::Result<String> {
     let bundle = pki::x509::Bundle::read(path).context("reading the CA")?;
-    bundle.omissions().for_each(|omission| cli::warn(format!("{}: {omission}", path.display())));
+    for omission in bundle.omissions() {
+        cli::warn(format!("{}: {omission}", path.display()));
+    }
     Ok(bundle.to_pem())
 }
 
@@ -350,7 +353,10 @@ fn split_url(url: &str) -> Option<(String, String, u16, String)> {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let is_safe_char = |c: char| c.is_ascii_alphanumeric() || "/._-[]:".contains(c);
     let is_valid = host.chars().chain(path.chars()).all(is_safe_char);
-    is_valid.then(|| (scheme.to_owned(), host, port.unwrap_or(default_port), path.to_owned()))
+    if !is_valid {
+        return None;
+    }
+    Some((scheme.to_owned(), host, port.unwrap_or(default_port), path.to_owned()))
 }
 
 /// Accepts only names that need no quoting in YAML, the shell, Fluentd or Kubernetes.

@@ -139,8 +139,9 @@ mod tests {
 
     /// Parses all entries, reading `step` bytes at a time.
     fn parse_all(text: &[u8], step: usize) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {
-        let (mut input, mut entry, mut entries) =
-            (BufReader::with_capacity(step, text), Entry::default(), vec![]);
+        let mut input = BufReader::with_capacity(step, text);
+        let mut entry = Entry::default();
+        let mut entries = vec![];
         while entry.read_next(&mut input).unwrap() {
             entries.push(entry.fields().map(|(name, value)| (name.to_vec(), value.to_vec())).collect());
         }
@@ -180,7 +181,8 @@ mod tests {
         let mut export_bytes = b"LONG=".to_vec();
         export_bytes.resize(MAX_ENTRY_BYTES + 100, b'x');
         export_bytes.extend_from_slice(b"\nNEXT=1\n\nA=2\n\n");
-        let (mut input, mut entry) = (&export_bytes[..], Entry::default());
+        let mut input = &export_bytes[..];
+        let mut entry = Entry::default();
         assert!(entry.read_next(&mut input).unwrap());
         assert_eq!((entry.text_field("NEXT"), entry.truncated_bytes), (Some("1"), 100));
         assert!(entry.read_next(&mut input).unwrap());

@@ -52,7 +52,7 @@ pub(crate) fn directory(args: &Args) -> Option<PathBuf> {
             .filter_map(|machine| machine.path().join("system.journal").metadata().ok()?.modified().ok())
             .max()
     };
-    let root = given.ancestors().nth(3).filter(|_| given.ends_with("var/log/journal"));
+    let root = if given.ends_with("var/log/journal") { given.ancestors().nth(3) } else { None };
     let volatile = root.map(|root| root.join("run/log/journal"));
     volatile.filter(|volatile| last_write(volatile) > last_write(given)).or_else(|| Some(given.clone()))
 }

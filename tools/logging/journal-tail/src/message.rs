@@ -25,7 +25,9 @@ pub(crate) fn parse(message: &str) -> MessageMetadata<'_> {
 fn parse_klog(message: &str) -> Option<MessageMetadata<'_>> {
     let (header, body) = message.split_once("] ")?;
     let mut header_parts = header.split_ascii_whitespace();
-    let (day, time, _thread) = (header_parts.next()?, header_parts.next()?, header_parts.next()?);
+    let day = header_parts.next()?;
+    let time = header_parts.next()?;
+    let _thread = header_parts.next()?;
     let (file, line) = header_parts.next()?.rsplit_once(':')?;
     let level = match day.as_bytes().first()? {
         b'I' => Level::Info,
@@ -54,7 +56,10 @@ fn parse_klog(message: &str) -> Option<MessageMetadata<'_>> {
 ///
 /// `time="…" level=error msg="… &PodSandboxMetadata{Name:web-0,Uid:…,Namespace:default,Attempt:0,} …"`
 fn parse_logfmt(message: &str) -> Option<MessageMetadata<'_>> {
-    let level = text_between(message, " level=", " ").filter(|_| message.starts_with("time="))?;
+    if !message.starts_with("time=") {
+        return None;
+    }
+    let level = text_between(message, " level=", " ")?;
     let level = match level {
         "trace" | "debug" => Level::Debug,
         "info" => Level::Info,
@@ -91,7 +96,10 @@ pub(crate) fn pod_uid_from_cgroup(text: &str) -> Option<String> {
 fn parse_pod_uid(text: &str) -> Option<String> {
     let has_uid_chars =
         |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit() || b"-_".contains(&byte));
-    (matches!(text.len(), 32 | 36) && has_uid_chars(text)).then(|| text.replace('_', "-"))
+    if !matches!(text.len(), 32 | 36) || !has_uid_chars(text) {
+        return None;
+    }
+    Some(text.replace('_', "-"))
 }
 
 /// Returns the non-empty text after `start`, up to `end` or to the end of `text`.

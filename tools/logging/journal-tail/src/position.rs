@@ -100,7 +100,8 @@ impl Position {
             }
             _ => {
                 self.other_files.clear();
-                (self.first_at_timestamp, self.count_at_timestamp) = (Some(cursor.clone()), 1);
+                self.first_at_timestamp = Some(cursor.clone());
+                self.count_at_timestamp = 1;
             }
         }
         self.cursor = Some(cursor);
@@ -193,15 +194,20 @@ mod tests {
     /// Advances over `delivered`, resumes from there, and classifies each entry of `upcoming`.
     fn classify_after(delivered: &[Cursor], upcoming: &[Cursor]) -> Vec<EntryStatus> {
         let mut position = Position::default();
-        delivered.iter().for_each(|cursor| position.advance(cursor.clone()));
+        for cursor in delivered {
+            position.advance(cursor.clone());
+        }
         let mut tracker = ResumeTracker::new(&position);
         upcoming.iter().map(|cursor| tracker.classify(cursor)).collect()
     }
 
     #[test]
     fn detects_duplicates_within_the_same_microsecond() {
-        let (a1, a2, a3) = (cursor('a', 1, 7, 1), cursor('a', 2, 7, 1), cursor('a', 3, 7, 1));
-        let (b4, b5) = (cursor('b', 4, 7, 1), cursor('b', 5, 7, 2));
+        let a1 = cursor('a', 1, 7, 1);
+        let a2 = cursor('a', 2, 7, 1);
+        let a3 = cursor('a', 3, 7, 1);
+        let b4 = cursor('b', 4, 7, 1);
+        let b5 = cursor('b', 5, 7, 2);
         assert_eq!(
             classify_after(&[a1.clone(), b4.clone(), a2.clone()], &[b4, a2, b5, a3]),
             [EntryStatus::Duplicate, EntryStatus::Duplicate, EntryStatus::New, EntryStatus::New]

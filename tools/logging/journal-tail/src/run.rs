@@ -52,7 +52,8 @@ impl<'a> Tailer<'a> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().context("locked: locking the state")?;
-        let unattended_path = args.state.path().filter(|_| args.into.is_enabled() && args.until.is_none());
+        let unattended_path =
+            if args.into.is_enabled() && args.until.is_none() { args.state.path() } else { None };
         let (position, was_damaged) =
             batch_options::load_or_reset(unattended_path, STATE_VERSION.into(), || {
                 args.state.load_unlocked(STATE_VERSION)
@@ -61,7 +62,8 @@ impl<'a> Tailer<'a> {
         if was_damaged {
             position.last_loss.add(0);
         }
-        let (state_file, state) = (args.state.path().zip(lock), StateContent::new(&position));
+        let state_file = args.state.path().zip(lock);
+        let state = StateContent::new(&position);
         let sink = Sink::open(
             &args.into,
             out,
@@ -157,7 +159,7 @@ impl<'a> Tailer<'a> {
             return Ok(true);
         }
         let has_read_all = self.poll()?;
-        self.last_poll = has_read_all.then(|| (Instant::now(), times));
+        self.last_poll = if has_read_all { Some((Instant::now(), times)) } else { None };
         Ok(has_read_all)
     }
 
@@ -210,7 +212,9 @@ impl<'a> Tailer<'a> {
         tracker: &mut ResumeTracker,
         is_empty: &mut bool,
     ) -> cli::Result<bool> {
-        let (mut rows, mut event_count, read_before) = (Vec::new(), 0, self.counts.read);
+        let mut rows = Vec::new();
+        let mut event_count = 0;
+        let read_before = self.counts.read;
         let mut should_continue = true;
         while should_continue && journal.read_entry(entry) {
             *is_empty = false;
@@ -277,7 +281,8 @@ impl<'a> Tailer<'a> {
             return false;
         }
         if entry.truncated_bytes > 0 {
-            let (time, bytes) = (format_time(cursor), entry.truncated_bytes);
+            let time = format_time(cursor);
+            let bytes = entry.truncated_bytes;
             cli::warn(format!("the entry of {time} is too long: its last {bytes} bytes are cut off"));
         }
         event.write(cursor, &self.args.content, rows);
@@ -307,10 +312,11 @@ impl<'a> Tailer<'a> {
         let mut entry = Entry::default();
         let has_entry = Journal::open(self.args, &Start::Newest, &self.stop)
             .is_ok_and(|mut journal| journal.read_entry(&mut entry));
-        let newest_time = entry
-            .text_field("__CURSOR")
-            .filter(|_| has_entry)
-            .map(|text| format_time(&Cursor(text.to_owned())));
+        let newest_time = if has_entry {
+            entry.text_field("__CURSOR").map(|text| format_time(&Cursor(text.to_owned())))
+        } else {
+            None
+        };
         match (newest_time, &self.position.cursor) {
             (None, _) => self.warn_once(
                 format!("{READ_CONTEXT}: no entries"),

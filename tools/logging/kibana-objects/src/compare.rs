@@ -17,7 +17,8 @@ const CUSTOM_FIELD_ATTRIBUTES: [&str; 4] = ["fields", "fieldAttrs", "fieldFormat
 
 /// Whether `live` has everything in `desired`, and nothing left over from an earlier version of `desired`.
 pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
-    let (live_content, desired_content) = (comparable(live), comparable(desired));
+    let live_content = comparable(live);
+    let desired_content = comparable(desired);
     if !is_superset(&live_content, &desired_content) {
         return false;
     }
@@ -38,7 +39,8 @@ pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
 }
 
 fn is_same_view(live: &Value, desired: &Value) -> bool {
-    let (live_view, desired_view) = (without_usage_data(live), without_usage_data(desired));
+    let live_view = without_usage_data(live);
+    let desired_view = without_usage_data(desired);
     let (attributes, desired_attributes) = (&live_view["attributes"], &desired_view["attributes"]);
     let has_fields = CUSTOM_FIELD_ATTRIBUTES
         .iter()
@@ -81,7 +83,8 @@ pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
 
 /// Whether a user changed an object. Ignores the changes that mere use makes to a data view.
 pub(crate) fn is_edited(live: &Value, earlier: &Value) -> bool {
-    let (live, earlier) = (without_usage_data(live), without_usage_data(earlier));
+    let live = without_usage_data(live);
+    let earlier = without_usage_data(earlier);
     live["attributes"] != earlier["attributes"] || live["references"] != earlier["references"]
 }
 

@@ -102,8 +102,8 @@ fn decode(root: &Field) -> Option<Document> {
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
     let name = keys.required("name", decode_name);
-    let (view_names, search_names) =
-        (declared_names(keys.get("views").as_ref()), declared_names(keys.get("searches").as_ref()));
+    let view_names = declared_names(keys.get("views").as_ref());
+    let search_names = declared_names(keys.get("searches").as_ref());
     let views = keys.required("views", |field| decode_map(field, decode_view));
     let searches = keys.optional_or("searches", BTreeMap::new(), |field| {
         decode_map(field, |field| decode_search(field, &view_names))

@@ -20,7 +20,9 @@ pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
     objects.sort_by_key(name);
     let dashboard_exists = |title: &&String| objects.iter().any(|object| is_dashboard_titled(object, title));
     let unknown_titles: Vec<_> = titles.iter().filter(|title| !dashboard_exists(title)).collect();
-    unknown_titles.iter().for_each(|title| cli::warn(format!("there is no dashboard `{title}`")));
+    for title in &unknown_titles {
+        cli::warn(format!("there is no dashboard `{title}`"));
+    }
     let selected_names = reachable_names(&objects, titles);
     for missing_name in
         summary.iter().flat_map(|summary| array_items(&summary["missingReferences"])).map(name)

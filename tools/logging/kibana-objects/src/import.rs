@@ -137,7 +137,9 @@ fn revert_redirected(
     if !replaced_objects.is_empty() {
         client.import(&replaced_objects)?;
     }
-    created_names.iter().try_for_each(|name| client.delete(name))?;
+    for name in &created_names {
+        client.delete(name)?;
+    }
     Ok(refused_changes)
 }
 

@@ -194,10 +194,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Action::Render { document, space } => {
             let desired_objects = read_desired_objects(&document.file, space.as_deref())?;
-            desired_objects
-                .objects
-                .iter()
-                .try_for_each(|object| out.write(format!("{}\n", object::to_wire(object)).as_bytes()))?;
+            for object in &desired_objects.objects {
+                out.write(format!("{}\n", object::to_wire(object)).as_bytes())?;
+            }
             Ok(Answer::Yes)
         }
         Action::Export { titles, target, timeout } => {

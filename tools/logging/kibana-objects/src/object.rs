@@ -89,7 +89,9 @@ pub(crate) fn to_wire(object: &Value) -> Value {
 
 /// Calls `change` on each of the `JSON_STRING_ATTRIBUTES`, at any depth.
 fn for_each_json_attribute(value: &mut Value, change: &impl Fn(&mut Value)) {
-    value.as_array_mut().into_iter().flatten().for_each(|item| for_each_json_attribute(item, change));
+    for item in value.as_array_mut().into_iter().flatten() {
+        for_each_json_attribute(item, change);
+    }
     for (name, value) in value.as_object_mut().into_iter().flatten() {
         if JSON_STRING_ATTRIBUTES.contains(&name.as_str()) {
             change(value);
@@ -120,7 +122,9 @@ pub(crate) fn references(object: &Value) -> impl Iterator<Item = String> {
 /// Returns the normalized content without the attributes that servers keep for themselves, and newer ones drop.
 pub(crate) fn comparable(object: &Value) -> Value {
     let mut content = normalize(object);
-    ["hits", "version"].iter().for_each(|key| remove_key(&mut content["attributes"], key));
+    for key in &["hits", "version"] {
+        remove_key(&mut content["attributes"], key);
+    }
     content
 }
 
@@ -130,7 +134,9 @@ pub(crate) fn normalize(object: &Value) -> Value {
     flatten_first_tab(&mut attributes);
     let references: Vec<_> = array_items(&object["references"]).collect();
     let panels = attributes["panelsJSON"].as_array_mut().into_iter().flatten();
-    panels.filter(|panel| panel.is_object()).for_each(|panel| normalize_panel(panel, &references));
+    for panel in panels.filter(|panel| panel.is_object()) {
+        normalize_panel(panel, &references);
+    }
     if let Some(description) = attributes["description"].as_str() {
         attributes["description"] = Mark::split(description).0.into();
     }
@@ -153,11 +159,15 @@ fn normalize_panel(panel: &mut Value, references: &[&Value]) {
         let candidate = str_field(reference, "name");
         candidate == ref_name || candidate.ends_with(&format!(":{ref_name}"))
     };
-    if let Some(target) = references.iter().find(is_target).filter(|_| !ref_name.is_empty()) {
+    if !ref_name.is_empty()
+        && let Some(target) = references.iter().find(is_target)
+    {
         panel["shows"] = name(target).into();
         remove_key(panel, "type");
     }
-    ["panelRefName", "panelIndex", "version"].iter().for_each(|name| remove_key(panel, name));
+    for name in &["panelRefName", "panelIndex", "version"] {
+        remove_key(panel, name);
+    }
     remove_key(&mut panel["gridData"], "i");
 }
 
@@ -203,10 +213,12 @@ impl Mark {
     pub(crate) fn split(description: &str) -> (&str, Option<Self>) {
         let located_mark = description.rfind(MARK_PREFIX).and_then(|start| {
             let mut parts = description[start + MARK_PREFIX.len()..].trim_end().strip_suffix(')')?.split(' ');
-            let (document, token, digest) = (parts.next()?, parts.next()?, parts.next()?);
+            let document = parts.next()?;
+            let token = parts.next()?;
+            let digest = parts.next()?;
             let mark =
                 Self { document: document.to_owned(), token: token.to_owned(), digest: digest.to_owned() };
-            parts.next().is_none().then_some((start, mark))
+            if parts.next().is_none() { Some((start, mark)) } else { None }
         });
         match located_mark {
             Some((start, mark)) => (description[..start].trim_end(), Some(mark)),

@@ -133,10 +133,14 @@ fn saved_object(kind: &str, id: &str, attributes: &Value, references: &[Value]) 
 
 /// Lays out panels from left to right, and starts a new row when one does not fit.
 fn layout_panels(panels: &[Panel]) -> Vec<Value> {
-    let (mut x, mut y, mut row_height) = (0, 0, 0);
+    let mut x = 0;
+    let mut y = 0;
+    let mut row_height = 0;
     let placed_panels = panels.iter().enumerate().map(|(n, panel)| {
         if x + panel.width > GRID_COLUMNS {
-            (x, y, row_height) = (0, y + row_height, 0);
+            x = 0;
+y += row_height;
+row_height = 0;
         }
         let height = panel_height(panel);
         let grid_data = json!({"x": x, "y": y, "w": panel.width, "h": height, "i": n.to_string()});

@@ -37,7 +37,8 @@ impl Owner {
 
     /// Checks both the ID and the mark, because a copy that a user saves has the mark too, but another ID.
     fn owns(&self, object: &Value) -> bool {
-        let (id, (prefix, suffix)) = (str_field(object, "id"), &self.id_affixes);
+        let id = str_field(object, "id");
+        let (prefix, suffix) = &self.id_affixes;
         id.starts_with(prefix)
             && id.ends_with(suffix)
             && Mark::from_object(object).is_some_and(|mark| mark.token == self.token)
@@ -109,10 +110,9 @@ impl Store {
                 fix: Some("change or delete that object first".to_owned()),
             });
         }
-        names
-            .iter()
-            .filter(|name| unused_names.contains(**name))
-            .try_for_each(|name| self.client.delete(name))?;
+        for name in names.iter().filter(|name| unused_names.contains(**name)) {
+            self.client.delete(name)?;
+        }
         Ok(refused_changes)
     }
 }

@@ -32,13 +32,19 @@ fn from_last_fields(line: &[u8]) -> Option<PodRef<'_>> {
         rest = before.strip_suffix(b"\":\"")?.strip_suffix(key.as_bytes())?.strip_suffix(b",\"")?;
         str::from_utf8(value).ok()
     };
-    let (container, uid, name, namespace) = (take(CONTAINER)?, take(UID)?, take(NAME)?, take(NAMESPACE)?);
+    let container = take(CONTAINER)?;
+    let uid = take(UID)?;
+    let name = take(NAME)?;
+    let namespace = take(NAMESPACE)?;
     Some(PodRef { namespace, name, uid, container, present: None })
 }
 
 /// Reads our own fields in any place, the object `kubernetes` of Fluentd and Fluent Bit, or their tag.
 fn from_any_fields(line: &[u8]) -> Option<PodRef<'_>> {
-    let (mut pod, mut present, mut nested, mut tag) = (PodRef::default(), Vec::new(), "{}", "");
+    let mut pod = PodRef::default();
+    let mut present = Vec::new();
+    let mut nested = "{}";
+    let mut tag = "";
     let fields = ndjson::for_each_field(line, |key, value| {
         let key = key.as_plain_str().unwrap_or_default();
         match (key, value) {
@@ -50,7 +56,9 @@ fn from_any_fields(line: &[u8]) -> Option<PodRef<'_>> {
             ("fluent.tag", _) => tag = plain_text(value),
             _ => {}
         }
-        present.extend(key.starts_with("kubernetes.").then_some(key));
+        if key.starts_with("kubernetes.") {
+            present.push(key);
+        }
     });
     fields.ok()?;
     let mut other = from_tag(tag).unwrap_or_default();
@@ -70,7 +78,7 @@ fn from_any_fields(line: &[u8]) -> Option<PodRef<'_>> {
         container: either(pod.container, other.container),
         present: Some(present),
     };
-    (!pod.uid.is_empty() || !pod.namespace.is_empty() && !pod.name.is_empty()).then_some(pod)
+    if !pod.uid.is_empty() || !pod.namespace.is_empty() && !pod.name.is_empty() { Some(pod) } else { None }
 }
 
 fn plain_text(value: Value<'_>) -> &str {
@@ -94,7 +102,8 @@ fn from_tag(tag: &str) -> Option<PodRef<'_>> {
             ..PodRef::default()
         });
     }
-    let (namespace, mut parts) = (first.split_once(".pods.")?.1, last.split('.'));
+    let namespace = first.split_once(".pods.")?.1;
+    let mut parts = last.split('.');
     Some(PodRef { namespace, name: second, uid: parts.next()?, container: parts.next()?, present: None })
 }
 
@@ -108,9 +117,9 @@ pub(crate) fn write_enriched(line: &[u8], pod: &PodRef, metadata: &str, rows: &m
         Some(present) => {
             let mut append = |key: &str, value: &str| {
                 if !present.contains(&key) && value != "\"\"" {
-                    [",\"", key, "\":", value]
-                        .iter()
-                        .for_each(|part| rows.extend_from_slice(part.as_bytes()));
+                    for part in &[",\"", key, "\":", value] {
+                        rows.extend_from_slice(part.as_bytes());
+                    }
                 }
             };
             for (key, value) in

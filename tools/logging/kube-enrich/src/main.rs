@@ -196,7 +196,7 @@ impl Enricher<'_> {
         pod.uid = uid.unwrap_or(pod.uid);
         let is_annotated = |container: &String| container == "*" || container == pod.container;
         let excluded_containers =
-            cached.filter(|_| self.args.exclude_annotated).map(|pod| &pod.excluded_containers);
+            if self.args.exclude_annotated { cached.map(|pod| &pod.excluded_containers) } else { None };
         if self.is_excluded(&pod)
             || excluded_containers.is_some_and(|containers| containers.iter().any(is_annotated))
         {

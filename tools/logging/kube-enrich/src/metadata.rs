@@ -38,11 +38,12 @@ pub(crate) fn excluded_containers(pod: &Pod) -> Vec<String> {
         let (container, excluding_value) = match name.as_str() {
             "bareplane/exclude-logs" | "fluentbit.io/exclude" => ("*", "true"),
             "co.elastic.logs/enabled" => ("*", "false"),
-            name => name.strip_prefix("fluentbit.io/exclude-").map(|container| (container, "true")).or_else(
-                || Some((name.strip_prefix("co.elastic.logs.")?.strip_suffix("/enabled")?, "false")),
-            )?,
+            name => name
+                .strip_prefix("fluentbit.io/exclude-")
+                .map(|container| (container, "true"))
+                .or_else(|| Some((name.strip_circumfix("co.elastic.logs.", "/enabled")?, "false")))?,
         };
-        value.eq_ignore_ascii_case(excluding_value).then(|| container.to_owned())
+        if value.eq_ignore_ascii_case(excluding_value) { Some(container.to_owned()) } else { None }
     };
     pod.metadata.annotations.iter().filter_map(container_of).collect()
 }
@@ -86,10 +87,8 @@ mod tests {
     fn renders_the_owner_and_the_selected_labels() {
         let actual = render_fields(&pod("web-5d9c", "ReplicaSet"), &["app".to_owned()]);
         let expected = r#""kubernetes.deployment.name":"web","kubernetes.labels":{"app":"web \"1\""},"kubernetes.node.name":"w1""#;
-        let (actual, expected): (serde_json::Value, serde_json::Value) = (
-            serde_json::from_str(&format!("{{{actual}}}")).unwrap(),
-            serde_json::from_str(&format!("{{{expected}}}")).unwrap(),
-        );
+        let actual: serde_json::Value = serde_json::from_str(&format!("{{{actual}}}")).unwrap();
+        let expected: serde_json::Value = serde_json::from_str(&format!("{{{expected}}}")).unwrap();
         assert_eq!(actual, expected);
         assert!(
             render_fields(&pod("db", "StatefulSet"), &[]).contains(r#""kubernetes.statefulset.name":"db""#)

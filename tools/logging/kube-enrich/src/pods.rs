@@ -112,7 +112,7 @@ impl PodCache {
 
     /// Returns the UID and the metadata of a pod, and lists the pods first if that may help.
     pub(crate) fn find(&mut self, pod: &PodRef, client: &Client) -> Option<(&str, &CachedPod)> {
-        let name = pod.uid.is_empty().then(|| format!("{}/{}", pod.namespace, pod.name));
+        let name = if pod.uid.is_empty() { Some(format!("{}/{}", pod.namespace, pod.name)) } else { None };
         let key = name.as_deref().unwrap_or(pod.uid);
         let is_known =
             |cache: &Self| cache.cached.pods.contains_key(key) || cache.uids_by_name.contains_key(key);
@@ -137,8 +137,10 @@ impl PodCache {
         // With `resourceVersion=0` the API server responds from its cache, which is recent enough.
         let query = format!("resourceVersion=0{}", self.selector);
         let result = client.list::<Pod>(PODS_PATH, &query, Instant::now() + self.request_timeout);
-        (self.cached.refreshed_at, self.cached.has_failed) = (unix_time(), result.is_err());
-        (self.is_listed_for_input, self.is_dirty) = (true, true);
+        self.cached.refreshed_at = unix_time();
+        self.cached.has_failed = result.is_err();
+        self.is_listed_for_input = true;
+        self.is_dirty = true;
         self.cached.missing.clear();
         let pods = match result {
             Ok(pods) => pods,
@@ -157,7 +159,9 @@ impl PodCache {
                 self.warn_once(&format!("label {label}"), format!("no pod has the label {label}"));
             }
         }
-        pods.iter().for_each(|pod| self.insert(pod));
+        for pod in &pods {
+            self.insert(pod);
+        }
         self.forget_deleted_pods(unix_time());
     }
 
@@ -197,7 +201,9 @@ impl PodCache {
     /// Saves the state if it has changed. Under a watch, it also shows other runs in time that it is current.
     pub(crate) fn save(&mut self) -> Result<()> {
         if self.is_watched && unix_time() >= self.cached.refreshed_at + CACHE_TTL_SECS / 2 {
-            (self.cached.refreshed_at, self.cached.has_failed, self.is_dirty) = (unix_time(), false, true);
+            self.cached.refreshed_at = unix_time();
+            self.cached.has_failed = false;
+            self.is_dirty = true;
             self.cached.missing.clear();
         }
         if !self.is_dirty {

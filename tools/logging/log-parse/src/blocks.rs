@@ -50,7 +50,12 @@ impl<R: Read> BlockReader<R> {
     /// Creates a reader. `path` is used as the log's path if the input has no records.
     pub(crate) fn new(input: R, input_name: String, path: String) -> Self {
         let header = LogLines { path, ..LogLines::default() };
-        let (buffer, start, end, remaining, has_started, returned_bytes) = (Vec::new(), 0, 0, None, false, 0);
+        let buffer = Vec::new();
+        let start = 0;
+        let end = 0;
+        let remaining = None;
+        let has_started = false;
+        let returned_bytes = 0;
         Self {
             input,
             input_name,
@@ -71,7 +76,11 @@ impl<R: Read> BlockReader<R> {
             self.has_started = true;
             while self.unread_end - self.unread_start < RECORD_PREFIX.len() && self.fill_buffer()? {}
             self.remaining_block_bytes =
-                self.buffer[self.unread_start..self.unread_end].starts_with(RECORD_PREFIX).then_some(0);
+                if self.buffer[self.unread_start..self.unread_end].starts_with(RECORD_PREFIX) {
+                    Some(0)
+                } else {
+                    None
+                };
         }
         if self.remaining_block_bytes == Some(0) {
             let Some(header) = self.read_record()? else { return Ok(None) };
@@ -208,10 +217,8 @@ mod tests {
         ]
         .concat();
         for step in [1, 7, 100, 10_000] {
-            let (a, b) = (
-                ("a".to_owned(), 5, format!("one\n{forged_record}")),
-                ("b".to_owned(), 0, "two\n".to_owned()),
-            );
+            let a = ("a".to_owned(), 5, format!("one\n{forged_record}"));
+            let b = ("b".to_owned(), 0, "two\n".to_owned());
             assert_eq!(read_all(&format!("{input_text}two\n"), step).unwrap(), [a, b]);
             assert_eq!(read_all("x\ny\nz", step).unwrap(), [("own".to_owned(), 0, "x\ny\nz".to_owned())]);
         }

@@ -89,7 +89,9 @@ fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut 
 
 /// Implements `--test`: prints the detected format of each line.
 pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
-    let (mut parser, mut rows, mut is_all_recognized) = (new_parser(args)?, Vec::new(), true);
+    let mut parser = new_parser(args)?;
+    let mut rows = Vec::new();
+    let mut is_all_recognized = true;
     let mut blocks = open_input(&args.lines)?;
     while let Some((header, lines)) = blocks.next_block()? {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {

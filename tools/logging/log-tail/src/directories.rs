@@ -53,7 +53,8 @@ impl Directories {
         rotated_dirs: &[PathBuf],
         schemes: &[Scheme],
     ) -> Vec<ListedFile> {
-        let (directory, name) = (log.parent().unwrap_or(log), names::file_name(log));
+        let directory = log.parent().unwrap_or(log);
+        let name = names::file_name(log);
         let mut files = Vec::new();
         files.extend(self.listed_file(Age::Current, log.to_owned()));
         let other_directories = rotated_dirs.iter().map(|other| patterns::resolve(directory.join(other)));
@@ -108,7 +109,7 @@ impl Directories {
         let is_dated =
             scheme.directory.parent() == log.parent() && directory_shape(&scheme.directory).contains('#');
         let mut directories = vec![scheme.directory.clone()];
-        if let Some(parent) = scheme.directory.parent().filter(|_| is_dated) {
+        if is_dated && let Some(parent) = scheme.directory.parent() {
             directories.clone_from(&self.contents(parent).subdirectories);
             directories.retain(|directory| directory_shape(directory) == directory_shape(&scheme.directory));
         }
@@ -167,9 +168,9 @@ impl Directories {
                 match entry.metadata() {
                     Ok(metadata) if metadata.is_dir() => {
                         // A directory that cannot be read is not worth a warning in a search.
-                        contents
-                            .subdirectories
-                            .extend(fs::read_dir(entry.path()).is_ok().then(|| entry.path()));
+                        if fs::read_dir(entry.path()).is_ok() {
+                            contents.subdirectories.push(entry.path());
+                        }
                     }
                     Ok(metadata) if metadata.is_file() => {
                         contents

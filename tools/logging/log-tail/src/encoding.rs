@@ -59,11 +59,15 @@ pub(crate) fn character_end(encoding: Encoding, bytes: &[u8]) -> usize {
 
 /// Converts UTF-16 to terminated lines of UTF-8, each with its offset in `bytes`.
 pub(crate) fn decode_lines(bytes: &[u8], big_endian: bool) -> Vec<(u64, String)> {
-    let (units, mut next_offset) = (units(bytes, big_endian).collect::<Vec<_>>(), 0);
+    let units = units(bytes, big_endian).collect::<Vec<_>>();
+    let mut next_offset = 0;
     let lines = units.split_inclusive(|unit| *unit == u16::from(b'\n')).map(|line| {
-        let (offset, mut text) = (next_offset, String::from_utf16_lossy(line));
+        let offset = next_offset;
+        let mut text = String::from_utf16_lossy(line);
         next_offset += 2 * line.len() as u64;
-        text.extend((!text.ends_with('\n')).then_some('\n'));
+        if !text.ends_with('\n') {
+            text.push('\n');
+        }
         (offset, text)
     });
     lines.collect()

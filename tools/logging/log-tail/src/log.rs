@@ -121,7 +121,9 @@ impl Log {
 
     /// Takes over the files of a log that has turned out to be a rotated file of this one.
     pub(crate) fn absorb(&mut self, other: &mut Self) {
-        other.segments.iter_mut().for_each(|segment| segment.is_awaited = false);
+        for segment in &mut other.segments {
+            segment.is_awaited = false;
+        }
         self.segments.splice(0..0, other.segments.drain(..));
     }
 
@@ -138,10 +140,13 @@ impl Log {
         opened: Vec<OpenedFile>,
         on_error: &mut impl FnMut(&Path, &io::Error),
     ) -> Losses {
-        self.segments.iter_mut().for_each(|segment| segment.name = None);
+        for segment in &mut self.segments {
+            segment.name = None;
+        }
         let indices: HashMap<Inode, usize> = self.identities().zip(0..).collect();
         let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
-        let (mut unmatched_files, mut was_closed) = (Vec::new(), false);
+        let mut unmatched_files = Vec::new();
+        let mut was_closed = false;
         for file in files {
             match index_of(file).map(|index| &mut self.segments[index]) {
                 Some(segment) if segment.is_tracking(&file.inode) => {
@@ -186,8 +191,9 @@ impl Log {
             if original != listed.path && paths.contains(original.as_path()) {
                 continue;
             }
-            let (name, is_current) = (Some(listed.path.clone()), listed.age == Age::Current);
-            let id_seed = (!listed.predates_log).then_some(id_seed.as_str());
+            let name = Some(listed.path.clone());
+            let is_current = listed.age == Age::Current;
+            let id_seed = if listed.predates_log { None } else { Some(id_seed.as_str()) };
             match File::open(&listed.path)
                 .and_then(|file| scan.adopt(FoundFile { file, name, is_current, id_seed }))
             {
@@ -215,7 +221,8 @@ impl Log {
             && segment.measure().is_ok()
             && segment.bytes == segment.position.offset
         {
-            (segment.file, segment.is_awaited) = (None, true);
+            segment.file = None;
+            segment.is_awaited = true;
         }
     }
 
@@ -351,7 +358,8 @@ impl Log {
     ) -> cli::Result<bool> {
         self.measure();
         let max_bytes = max_bytes.clamp(1, MAX_BYTES_PER_TURN);
-        let (mut index, mut emitted_bytes) = (0, 0);
+        let mut index = 0;
+        let mut emitted_bytes = 0;
         let newest_with_data = self.segments.iter().rposition(|segment| segment.bytes > 0);
         while index < self.segments.len() && emitted_bytes < max_bytes {
             let has_newer_data = Some(index) < newest_with_data;
@@ -366,7 +374,9 @@ impl Log {
                 ReadOutcome::Lines { start, end, offset, encoding: Encoding::Utf16 { big_endian } } => {
                     let id = segment.id.clone();
                     for (line_offset, line) in encoding::decode_lines(&buffer[start..end], big_endian) {
-                        let (id, offset, bytes) = (id.clone(), offset + line_offset, line.len() as u64);
+                        let id = id.clone();
+                        let offset = offset + line_offset;
+                        let bytes = line.len() as u64;
                         self.is_active = true;
                         emitted_bytes += bytes;
                         emit(LogLines { id, offset, bytes, ..self.header() }, line.as_bytes())?;
@@ -379,7 +389,8 @@ impl Log {
                         buffer.push(b'\n');
                     }
                     let lines = &buffer[start..end + usize::from(!has_newline)];
-                    let (id, bytes) = (segment.id.clone(), lines.len() as u64);
+                    let id = segment.id.clone();
+                    let bytes = lines.len() as u64;
                     self.is_active = true;
                     emitted_bytes += bytes;
                     emit(LogLines { id, offset, bytes, ..self.header() }, lines)?;
@@ -399,7 +410,7 @@ impl Log {
     pub(crate) fn take_quiet_record(&mut self, after: Duration) -> Option<LogLines> {
         let is_quiet = self.is_active && self.segments.iter().all(|segment| segment.is_idle_for(after));
         self.is_active &= !is_quiet;
-        is_quiet.then(|| LogLines { quiet: true, ..self.header() })
+        if is_quiet { Some(LogLines { quiet: true, ..self.header() }) } else { None }
     }
 
     fn header(&self) -> LogLines {

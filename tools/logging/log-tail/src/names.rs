@@ -47,7 +47,8 @@ pub(crate) fn possible_logs(name: &str) -> Vec<(String, Age)> {
     for start in (0..bytes.len()).filter(|start| is_stamp_byte(&bytes[*start]) && !splits_number(*start)) {
         let longest = start + bytes[start..].iter().take(40).take_while(|byte| is_stamp_byte(byte)).count();
         for end in (start + 2..=longest).filter(|end| !splits_number(*end)) {
-            let (stamp, suffix) = (&name[start..end], &name[end..]);
+            let stamp = &name[start..end];
+            let suffix = &name[end..];
             let digits = stamp.bytes().filter(u8::is_ascii_digit).count();
             let is_last = suffix.is_empty() || suffix.rfind('.') == Some(0);
             let age = match stamp.strip_prefix('.').map(str::parse) {

@@ -51,7 +51,7 @@ impl Selection {
     /// Whether `--exclude` matches the path. A relative pattern matches the path's end.
     pub(crate) fn excludes(&self, path: &Path) -> bool {
         self.exclude.iter().any(|pattern| {
-            let start = (!pattern.starts_with('/')).then_some("**");
+            let start = if pattern.starts_with('/') { None } else { Some("**") };
             let pattern: Vec<_> = start.into_iter().chain(components(pattern)).collect();
             let path = std::path::absolute(path).unwrap_or_default();
             matches_path(&pattern, &components(&path.to_string_lossy()).collect::<Vec<_>>())

@@ -93,7 +93,9 @@ impl<'a> Tailer<'a> {
         let mut state = saved_state.unwrap_or_default();
         let mut logs: Vec<_> = state.logs.drain(..).map(Log::restored).collect();
         // A directory may have become a link to another disk.
-        logs.iter_mut().for_each(|log| log.path = patterns::resolve(std::mem::take(&mut log.path)));
+        for log in &mut logs {
+            log.path = patterns::resolve(std::mem::take(&mut log.path));
+        }
         let mut paths = HashSet::new();
         logs.retain(|log| !args.selection.excludes(&log.path) && paths.insert(log.path.clone()));
         let state_file = args.state.as_deref().zip(lock);
@@ -150,8 +152,11 @@ impl<'a> Tailer<'a> {
         self.scanner
             .start(self.args.selection.clone(), known_inodes, &self.stop)
             .context("watching folders")?;
-        let (mut scanned_at, mut metrics_written_at) = (Some(Instant::now()), Instant::now());
-        let (mut buffer, mut is_last, mut events) = (Vec::new(), false, ReadFlags::empty());
+        let mut scanned_at = Some(Instant::now());
+        let mut metrics_written_at = Instant::now();
+        let mut buffer = Vec::new();
+        let mut is_last = false;
+        let mut events = ReadFlags::empty();
         loop {
             let is_due =
                 scanned_at.is_none_or(|scanned_at| self.needs_scan && scanned_at.elapsed() >= SCAN_INTERVAL);
@@ -189,7 +194,8 @@ impl<'a> Tailer<'a> {
                     return self.finish();
                 }
                 // A rotation may have hidden a file from the last scan, so scan and read once more.
-                (scanned_at, is_last) = (None, true);
+                scanned_at = None;
+                is_last = true;
             } else if !has_more {
                 events = self.wait(backlog);
                 self.needs_scan |= events.contains(ReadFlags::MODIFY) && !self.has_only_containers;
@@ -208,13 +214,16 @@ impl<'a> Tailer<'a> {
     /// Waits until the next pass is worthwhile, and returns the kinds of events since the last one.
     fn wait(&mut self, backlog: Backlog) -> ReadFlags {
         let until_due = self.sink.spool().and_then(Spool::time_until_due);
-        let (pause, timeout) = match until_due {
-            _ if backlog == Backlog::Deferred && self.sink.has_capacity() => (COALESCE_DELAY, Duration::ZERO),
-            // The lines that are written until the batch is due are read in one pass, and arrive no later for it.
-            Some(until_due) if self.has_only_containers && backlog == Backlog::None => {
-                (until_due.min(SCAN_INTERVAL), Duration::ZERO)
+        let (pause, timeout) = if backlog == Backlog::Deferred && self.sink.has_capacity() {
+            (COALESCE_DELAY, Duration::ZERO)
+        } else {
+            match until_due {
+                // The lines that are written until the batch is due are read in one pass, and arrive no later for it.
+                Some(until_due) if self.has_only_containers && backlog == Backlog::None => {
+                    (until_due.min(SCAN_INTERVAL), Duration::ZERO)
+                }
+                _ => (COALESCE_DELAY, SCAN_INTERVAL),
             }
-            _ => (COALESCE_DELAY, SCAN_INTERVAL),
         };
         self.stop.sleep(pause + Duration::from_millis(1));
         self.watcher.wait(&self.stop, timeout)
@@ -222,13 +231,17 @@ impl<'a> Tailer<'a> {
 
     /// Writes the new lines of each log to the sink.
     fn read_logs(&mut self, buffer: &mut Vec<u8>, flush_partial: bool) -> cli::Result<Backlog> {
-        let (mut backlog, log_count) = (Backlog::None, self.state.logs.len());
-        let (first_index, time) = (self.next_log, cli::rfc3339(SystemTime::now()).to_string());
+        let mut backlog = Backlog::None;
+        let log_count = self.state.logs.len();
+        let first_index = self.next_log;
+        let time = cli::rfc3339(SystemTime::now()).to_string();
         let at_risk = self.state.logs.iter().map(Log::deleted_bytes).sum::<u64>()
             > self.args.max_deleted_bytes.bytes / 2;
         let mut window = self.window();
         if window > 0 {
-            self.state.logs.iter_mut().for_each(|log| log.bytes_past_window = 0);
+            for log in &mut self.state.logs {
+                log.bytes_past_window = 0;
+            }
         }
         for index in (0..log_count).map(|turn| (first_index + turn) % log_count) {
             if window == 0 && !fairness::may_pass_window(&mut self.state.logs[index], at_risk) {
@@ -281,8 +294,10 @@ impl<'a> Tailer<'a> {
         flush_partial: bool,
         max_bytes: u64,
     ) -> cli::Result<bool> {
-        let (sink, counts, host, log) =
-            (&mut self.sink, &mut self.counts, &self.host, &mut self.state.logs[index]);
+        let sink = &mut self.sink;
+        let counts = &mut self.counts;
+        let host = &self.host;
+        let log = &mut self.state.logs[index];
         let mut emit = |header: LogLines, lines: &[u8]| {
             write_lines(
                 sink,
@@ -292,7 +307,9 @@ impl<'a> Tailer<'a> {
             )
         };
         let has_more = log.read_new_lines(buffer, flush_partial, max_bytes, &mut emit)?;
-        if let Some(header) = log.take_quiet_record(QUIET_TIMEOUT).filter(|_| self.args.until.is_none()) {
+        if let Some(header) = log.take_quiet_record(QUIET_TIMEOUT)
+            && self.args.until.is_none()
+        {
             emit(header, b"")?;
         }
         if let Some(error) = &log.read_error {
@@ -313,12 +330,15 @@ impl<'a> Tailer<'a> {
 
     /// Moves the lines that only this process still has into the spool, even if that is full.
     fn spool_deleted_files(&mut self) -> cli::Result<()> {
-        let (mut buffer, time) = (Vec::new(), cli::rfc3339(SystemTime::now()).to_string());
-        for index in (0..self.state.logs.len()).filter(|_| self.args.into.is_enabled()) {
-            while self.state.logs[index].deleted_bytes() > 0
-                && self.read_log(index, &time, &mut buffer, false, u64::MAX)?
-            {
-                self.sink.checkpoint(&self.state)?;
+        let mut buffer = Vec::new();
+        let time = cli::rfc3339(SystemTime::now()).to_string();
+        if self.args.into.is_enabled() {
+            for index in 0..self.state.logs.len() {
+                while self.state.logs[index].deleted_bytes() > 0
+                    && self.read_log(index, &time, &mut buffer, false, u64::MAX)?
+                {
+                    self.sink.checkpoint(&self.state)?;
+                }
             }
         }
         Ok(())
@@ -337,8 +357,8 @@ impl<'a> Tailer<'a> {
                 let message =
                     format!("{} bytes of an unfinished line are left for the next run", log.unread_bytes());
                 cli::warn(format!("{}: {message}", log.path.display()));
-            } else if let Some(header) =
-                log.take_quiet_record(Duration::ZERO).filter(|_| self.args.into.is_enabled())
+            } else if let Some(header) = log.take_quiet_record(Duration::ZERO)
+                && self.args.into.is_enabled()
             {
                 let header = LogLines { host: self.host.clone(), time: time.clone(), ..header };
                 write_lines(&mut self.sink, &mut self.counts, &header, b"")?;

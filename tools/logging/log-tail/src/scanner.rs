@@ -47,7 +47,8 @@ impl Scanner {
         stop: &Arc<StopSignal>,
     ) -> io::Result<()> {
         let stop = Arc::clone(stop);
-        let (mut watcher, thread_scanner) = (Watcher::for_directory_changes(), Arc::clone(self));
+        let mut watcher = Watcher::for_directory_changes();
+        let thread_scanner = Arc::clone(self);
         thread::Builder::new().name("scanner".to_owned()).spawn(move || {
             while !stop.is_requested() {
                 thread_scanner.scan(&selection, &mut known_inodes, &mut watcher);
@@ -80,7 +81,8 @@ impl Scanner {
             .iter()
             .flat_map(|pattern| selection.find_logs(pattern, &mut watch, &mut |_, _| ()))
             .collect();
-        let (mut present_inodes, mut directories) = (HashSet::new(), Directories::default());
+        let mut present_inodes = HashSet::new();
+        let mut directories = Directories::default();
         for log in logs {
             watcher.watch(log.parent().unwrap_or(Path::new("/")), ANY_NAME);
             for ListedFile { age, path, inode, .. } in

@@ -158,7 +158,10 @@ impl Segment {
     }
 
     fn set_found(&mut self, name: Option<PathBuf>) {
-        (self.name, self.is_gone, self.is_awaited, self.was_searched) = (name, false, false, false);
+        self.name = name;
+        self.is_gone = false;
+        self.is_awaited = false;
+        self.was_searched = false;
     }
 
     /// Whether the file may have lines that were not read, and is worth a search if it is missing.
@@ -224,9 +227,11 @@ impl Segment {
         if bytes < self.position.offset {
             self.position = Position::at_offset(&file, bytes)?;
         }
-        (self.bytes, self.inode, self.is_rewritten) = (bytes, inode, false);
+        self.bytes = bytes;
+        self.inode = inode;
+        self.is_rewritten = false;
         self.set_found(name);
-        self.file = (is_current || self.unread_bytes() > 0).then_some(file);
+        self.file = if is_current || self.unread_bytes() > 0 { Some(file) } else { None };
         Ok(lost_bytes)
     }
 
@@ -307,13 +312,16 @@ impl Segment {
         if self.bytes < self.position.offset || self.is_rewritten {
             return Ok(ReadOutcome::Truncated);
         }
-        let (overlap, offset) = (self.position.overlap(), self.position.offset);
+        let overlap = self.position.overlap();
+        let offset = self.position.offset;
         let unread_length = usize::try_from(self.unread_bytes()).unwrap_or(usize::MAX);
         let (encoding, mark_length) = self.encoding.map_or_else(|| detect_encoding(file), Ok)?;
-        self.encoding = (self.bytes >= encoding::HEAD_BYTES as u64).then_some((encoding, mark_length));
+        self.encoding =
+            if self.bytes >= encoding::HEAD_BYTES as u64 { Some((encoding, mark_length)) } else { None };
         let unit = encoding::unit_bytes(encoding);
         // Earlier releases stopped in the middle of a UTF-16 newline.
-        let prefix_length = if offset == 0 { mark_length } else { usize::from(offset % unit as u64 != 0) };
+        let prefix_length =
+            if offset == 0 { mark_length } else { usize::from(!offset.is_multiple_of(unit as u64)) };
         let mut read_size = READ_BYTES;
         loop {
             let length = overlap + read_size.min(unread_length);
@@ -400,7 +408,8 @@ mod tests {
 
     /// Reads all available lines, and returns the text of each read.
     fn read_chunks(segment: &mut Segment, flush_partial: bool) -> Vec<String> {
-        let (mut buffer, mut chunks) = (Vec::new(), Vec::new());
+        let mut buffer = Vec::new();
+        let mut chunks = Vec::new();
         segment.measure().unwrap();
         while let ReadOutcome::Lines { start, end, .. } =
             segment.read_lines(&mut buffer, flush_partial).unwrap()

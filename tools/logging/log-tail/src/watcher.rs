@@ -91,7 +91,8 @@ impl Watcher {
     }
 
     fn read_events(&mut self) -> ReadFlags {
-        let (mut buffer, mut kinds) = ([MaybeUninit::uninit(); 8192], ReadFlags::empty());
+        let mut buffer = [MaybeUninit::uninit(); 8192];
+        let mut kinds = ReadFlags::empty();
         let Some(instance) = &self.instance else { return kinds };
         let mut reader = inotify::Reader::new(instance, &mut buffer);
         while let Ok(event) = reader.next() {

@@ -185,7 +185,8 @@ fn read_machine(
         sel_cursor: machine.log.clone(),
     };
     let bmc_reading = ipmi::read(&mut bmc, &request);
-    (machine.sensors, machine.log) = (bmc_reading.sdr_cache, bmc_reading.sel_cursor);
+    machine.sensors = bmc_reading.sdr_cache;
+    machine.log = bmc_reading.sel_cursor;
     Reading {
         metrics: bmc_reading.metrics,
         events: bmc_reading.events,

@@ -85,10 +85,11 @@ impl Access {
         }
         let mut http = self.http_options(login).map_err(|error| login_failure(&error))?;
         http.token.take_if(|_| replaces_token);
-        let relay = needs_relay.then(|| start_relay(&url, &http, cycle)).transpose()?;
+        let relay = if needs_relay { Some(start_relay(&url, &http, cycle)?) } else { None };
         if let Some(relay) = &relay {
             url = url.replacen("https", "http", 1);
-            (http.unix_socket, http.proxy) = (Some(relay.socket()), Proxy::Direct);
+            http.unix_socket = Some(relay.socket());
+            http.proxy = Proxy::Direct;
         }
         let client = Client::new(&http).context("preparing to ask").map_err(|error| login_failure(&error))?;
         Ok(Route { url, options: ConnectOptions { client, ..options }, _relay: relay })

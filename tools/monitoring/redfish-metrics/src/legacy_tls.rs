@@ -55,7 +55,8 @@ impl Relay {
         runtime.spawn(async move {
             let connector = Arc::new(Connector { deadline: deadline + redfish::LOGOUT_TIMEOUT, ..connector });
             while let Ok((mut client, _)) = listener.accept().await {
-                let (spare_connection, connector) = (spare_connection.take(), Arc::clone(&connector));
+                let spare_connection = spare_connection.take();
+                let connector = Arc::clone(&connector);
                 tokio::spawn(async move {
                     let connection = match spare_connection {
                         Some(connection) => Ok(connection),

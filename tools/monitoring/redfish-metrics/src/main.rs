@@ -201,10 +201,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         output: &args.output,
         is_resumable: args.watch.is_repeated() || args.state.path().is_some(),
     };
-    let (mut last_access, mut are_sessions_saved) = (None, false);
+    let mut last_access = None;
+    let mut are_sessions_saved = false;
     let answer = args.watch.run(out, |cycle, out| {
         let access = &*last_access.insert(Access::new(&args.server, args.auth, args.legacy_ciphers, cycle)?);
-        let (sessions, new_logs) = (job.is_resumable.then_some(&state.sessions), Mutex::new(BTreeMap::new()));
+        let sessions = if job.is_resumable { Some(&state.sessions) } else { None };
+        let new_logs = Mutex::new(BTreeMap::new());
         let answer = job.scrape_all(&mut state.next_target, cycle, out, |machine, cycle| {
             let seen_entries = state.logs.get(&machine.name).cloned().unwrap_or_default();
             let request = CollectOptions { seen_entries, ..collect_options.clone() };
@@ -229,7 +231,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         are_sessions_saved = args.state.path().is_some();
         answer
     });
-    if let Some(access) = last_access.filter(|_| !are_sessions_saved) {
+    if !are_sessions_saved && let Some(access) = last_access {
         log_out(&machines, &access, &state.sessions)?;
     }
     answer

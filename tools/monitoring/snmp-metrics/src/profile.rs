@@ -127,7 +127,8 @@ fn parse_profile(name: &str, text: &str) -> std::result::Result<Profile, Vec<Pro
 
 fn parse_group(name: &str, field: &Field) -> Option<Group> {
     let mut keys = field.mapping()?;
-    let (table, scalars) = (keys.get("table"), keys.get("at"));
+    let table = keys.get("table");
+    let scalars = keys.get("at");
     if table.is_some() == scalars.is_some() {
         field.report("`table` or `at` is missing: one of them gives the place of its values");
     }
@@ -167,7 +168,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
     keys.finish();
     Some(Group {
         name: name.to_owned(),
-        table: is_table.then_some(base.oid),
+        table: if is_table { Some(base.oid) } else { None },
         part,
         labels,
         info_labels,
@@ -211,7 +212,9 @@ fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) ->
             MappedValue::Number(number) if name == PART_HEALTH => Health::from_value(*number),
             _ => None,
         };
-        health.into_iter().for_each(|health| *meaning = MappedValue::Health(health));
+        if let Some(health) = health {
+            *meaning = MappedValue::Health(health);
+        }
     }
     let scale = keys.optional_or("scale", 1.0, |field| {
         let scale = scalar_text(field)?.parse().ok().filter(|scale: &f64| scale.is_normal());

@@ -53,7 +53,8 @@ pub(crate) fn read_profiles(
 /// Reads a profile, unless the agent has only its subtree: vendors put other devices below the same OID, and
 /// agents have stubs of MIBs. Returns whether the profile applies.
 fn try_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> Result<bool> {
-    let (metric_count, missed_count) = (reading.metrics.len(), reading.missed_items.len());
+    let metric_count = reading.metrics.len();
+    let missed_count = reading.missed_items.len();
     read_profile(agent, profile, reading)?;
     let is_measured = |metric: &Metric| metric.value.is_some() && metric.name != PART_INFO;
     let missed_items = &reading.missed_items[missed_count..];
@@ -116,7 +117,9 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
         let mut unknown_values = Vec::new();
         reading.metrics.extend(rows_to_metrics(profile, group, &rows, &mut unknown_values));
         failed_columns.extend(unknown_values.into_iter().map(|(oid, reason)| (oid, "unknown", reason)));
-        failed_columns.iter().for_each(|(oid, code, reason)| reading.record_missed(oid, code, reason));
+        for (oid, code, reason) in &failed_columns {
+            reading.record_missed(oid, code, reason);
+        }
     }
     Ok(())
 }
@@ -126,22 +129,29 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     let mut columns = BTreeMap::new();
     let mut add_column = |oid, is_optional| *columns.entry(oid).or_insert(true) &= is_optional;
     let labels = group.labels.iter().chain(&group.info_labels).map(|(_, column)| column);
-    labels
-        .chain(&group.state_column)
-        .for_each(|Column { oid, is_optional, .. }| add_column(oid, *is_optional));
+    for Column { oid, is_optional, .. } in labels.chain(&group.state_column) {
+        add_column(oid, *is_optional);
+    }
     for spec in &group.metrics {
         let is_optional = spec.column.is_optional;
         add_column(&spec.column.oid, is_optional);
-        [&spec.multiplier, &spec.decimals, &spec.si_prefix]
-            .into_iter()
-            .flatten()
-            .for_each(|oid| add_column(oid, is_optional));
-        spec.fallback.iter().for_each(|oid| add_column(oid, true));
-        spec.filter.iter().chain(&spec.fahrenheit).for_each(|filter| add_column(&filter.oid, true));
+        for oid in [&spec.multiplier, &spec.decimals, &spec.si_prefix].into_iter().flatten() {
+            add_column(oid, is_optional);
+        }
+        for oid in &spec.fallback {
+            add_column(oid, true);
+        }
+        for filter in spec.filter.iter().chain(&spec.fahrenheit) {
+            add_column(&filter.oid, true);
+        }
         // Threshold columns are always optional: many devices have none.
-        spec.limits.iter().flatten().for_each(|oid| add_column(oid, true));
+        for oid in spec.limits.iter().flatten() {
+            add_column(oid, true);
+        }
     }
-    group.filter.iter().for_each(|only| add_column(&only.oid, true));
+    for only in &group.filter {
+        add_column(&only.oid, true);
+    }
     columns
 }
 
@@ -153,7 +163,7 @@ fn inherit_cells<'a>(group: &Group, oids: &'a [Oid], rows: &mut BTreeMap<Vec<u32
     for oid in oids.iter().filter(|oid| oid.strip_prefix(table).is_none() && !is_reading(oid)) {
         let values: BTreeMap<_, _> =
             rows.iter().filter_map(|(index, cells)| Some((index.clone(), cells.get(oid)?.clone()))).collect();
-        let scalar = values.get([0].as_slice()).filter(|_| values.len() == 1);
+        let scalar = if values.len() == 1 { values.get([0].as_slice()) } else { None };
         for (index, cells) in rows.iter_mut() {
             if let Some(value) =
                 (1..=index.len()).rev().find_map(|length| values.get(&index[..length])).or(scalar)
@@ -191,7 +201,8 @@ fn fetch_table<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>
 }
 
 fn fetch_scalars<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>> {
-    let (mut cells, mut failed_columns) = (Cells::new(), Vec::new());
+    let mut cells = Cells::new();
+    let mut failed_columns = Vec::new();
     for (oid, result) in oids.iter().zip(agent.get(oids)?) {
         match result {
             Ok(value) if value.is_present() => drop(cells.insert(oid, value)),
@@ -219,7 +230,9 @@ fn rows_to_metrics(
         .collect();
     let row_key = |row: &Vec<Metric>| row.first()?.labels.get(group.key_label.as_ref()?).cloned();
     let mut key_counts = BTreeMap::<_, usize>::new();
-    rows.iter().filter_map(row_key).for_each(|key| *key_counts.entry(key).or_default() += 1);
+    for key in rows.iter().filter_map(row_key) {
+        *key_counts.entry(key).or_default() += 1;
+    }
     let mut metrics = Vec::new();
     for mut row in rows {
         let unique_key = row_key(&row).filter(|key| key_counts[key] == 1);

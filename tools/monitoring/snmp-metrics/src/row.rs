@@ -42,7 +42,9 @@ pub(crate) fn metrics(
         // A part that has failed may also be offline.
         let is_faulty = metric.health > Some(Health::Ok) && state.as_deref() != Some("absent");
         if is_off && !is_faulty {
-            (metric.value, metric.health, metric.state) = (None, None, None);
+            metric.value = None;
+            metric.health = None;
+            metric.state = None;
         }
         metric.state = metric.state.or_else(|| state.clone());
         metrics.push(metric);
@@ -58,7 +60,8 @@ pub(crate) fn metrics(
             metric.health = health;
             // Such a part has no reading, whatever number the device reports.
             if matches!(state.as_deref(), Some("absent" | "unavailable")) && health.is_none() {
-                (metric.value, metric.state) = (None, state.clone());
+                metric.value = None;
+                metric.state.clone_from(state);
             }
         }
     }
@@ -87,7 +90,13 @@ fn row_state(column: &Column, cells: &Cells) -> Option<String> {
     let text = value_text(cells.get(&column.oid)?)?;
     match meaning(column, &text) {
         Some(MappedValue::Text(state)) => Some(state.clone()),
-        _ => column.enum_values.is_empty().then(|| text.to_ascii_lowercase()),
+        _ => {
+            if column.enum_values.is_empty() {
+                Some(text.to_ascii_lowercase())
+            } else {
+                None
+            }
+        }
     }
 }
 
@@ -107,10 +116,12 @@ fn cell_to_metric(
     let mut metric = Metric::new(&spec.name, None, &spec.unit, []);
     let cell = cells.get(&spec.column.oid);
     let fallback = spec.fallback.as_ref().and_then(|column| cells.get(column));
-    if let Some(fallback) =
-        fallback.filter(|_| cell.and_then(Value::to_f64).is_none_or(|number| number == 0.0))
+    if cell.and_then(Value::to_f64).is_none_or(|number| number == 0.0)
+        && let Some(fallback) = fallback
     {
-        set_number(&mut metric, fallback, |number| (!spec.null_values.contains(&number)).then_some(number));
+        set_number(&mut metric, fallback, |number| {
+            if spec.null_values.contains(&number) { None } else { Some(number) }
+        });
         return Some(metric);
     }
     let cell = cell?;
@@ -145,11 +156,12 @@ fn set_number(metric: &mut Metric, cell: &Value, convert: impl Fn(f64) -> Option
 /// Sets a metric from an enumerated value. A health may also be a word that the profile does not list.
 fn set_meaning(metric: &mut Metric, column: &Column, text: &str) -> Result<(), String> {
     let is_health = metric.name == PART_HEALTH;
-    let health_word = Health::from_word(text).filter(|_| is_health).map(MappedValue::Health);
+    let health_word = if is_health { Health::from_word(text).map(MappedValue::Health) } else { None };
     match meaning(column, text).or(health_word.as_ref()) {
         Some(MappedValue::Number(number)) => metric.value = Some(*number),
         Some(MappedValue::Health(health)) => {
-            (metric.value, metric.health) = (Some(health.value()), Some(*health));
+            metric.value = Some(health.value());
+            metric.health = Some(*health);
         }
         Some(MappedValue::Text(word)) => {
             let state = word.to_ascii_lowercase();
@@ -187,7 +199,7 @@ fn convert(spec: &MetricSpec, cells: &Cells, number: f64) -> Option<f64> {
     let is_fahrenheit = spec.fahrenheit.as_ref().is_some_and(|filter| matches_filter(filter, cells));
     let value = if is_fahrenheit { ((value - 32.0) * 500.0 / 9.0).round() / 100.0 } else { value };
     // A size that overflowed 31 bits is negative, and its real value is unknown.
-    (value.is_finite() && (spec.unit != "bytes" || value >= 0.0)).then_some(value)
+    if value.is_finite() && (spec.unit != "bytes" || value >= 0.0) { Some(value) } else { None }
 }
 
 /// Returns whether the reading equals all its thresholds, which is how some devices report a missing sensor.
@@ -300,8 +312,8 @@ groups:
 
     #[test]
     fn converts_prefixes_decimals_fahrenheit_text_and_narrow_counters() {
-        let (number, text) =
-            (|number| Some(Value::Integer(number)), |text: &str| Some(Value::OctetString(text.into())));
+        let number = |number| Some(Value::Integer(number));
+        let text = |text: &str| Some(Value::OctetString(text.into()));
         for (definition, values, expected) in [
             (
                 "current_amperes: {oid: 1, si_prefix: 2, decimals: 3}",

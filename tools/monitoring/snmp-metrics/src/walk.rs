@@ -45,7 +45,9 @@ pub(crate) fn walk_all(
             if machines.len() == 1 && scrape.metrics == 0 {
                 return error_result;
             }
-            error_result.err().iter().for_each(|error| cli::warn(error.to_string()));
+            for error in &error_result.err() {
+                cli::warn(error.to_string());
+            }
         }
         if out.is_closed() {
             break;
@@ -61,7 +63,9 @@ fn walk_subtree(
     root: &Oid,
     print: &mut dyn FnMut(&VarBind) -> cli::Result<()>,
 ) -> Result<cli::Result<()>> {
-    let (mut output_result, mut walk_result, mut has_values) = (Ok(()), Ok(()), false);
+    let mut output_result = Ok(());
+    let mut walk_result = Ok(());
+    let mut has_values = false;
     agent.walk(std::slice::from_ref(root), &mut |_, value| {
         match value {
             Ok(binding) => {

@@ -76,7 +76,10 @@ pub(crate) fn presence_finding(presence: &Presence) -> Option<Finding> {
         let why = "it is back".to_owned();
         return Some(Finding { status: Status::Pass, severity: Severity::Info, why, ..finding });
     }
-    (presence.metric.value == Some(0.0)).then(|| Finding {
+    if presence.metric.value != Some(0.0) {
+        return None;
+    }
+    Some(Finding {
         status: Status::Fail,
         severity: Severity::High,
         why: "it has disappeared".to_owned(),
@@ -132,7 +135,7 @@ impl AlarmState {
         let series = self.series.entry(key).or_default();
         series.target = finding_target(metric);
         series.check = metric.name.replace('_', "-");
-        let verdict = verdict(metric).filter(|_| !limit.ignore_health);
+        let verdict = if limit.ignore_health { None } else { verdict(metric) };
         let is_rated = verdict.is_some_and(|health| limit.from_machine || health > Health::Ok);
         if metric.value.is_none() && !is_rated {
             let why = "the machine could not read it".to_owned();
@@ -208,7 +211,8 @@ impl Series {
         let is_pending =
             level > self.level && now.saturating_sub(*self.worse_since.get_or_insert(now)) < delay.as_secs();
         if !is_pending {
-            (self.level, self.worse_since) = (level, None);
+            self.level = level;
+            self.worse_since = None;
         }
     }
 
@@ -340,7 +344,8 @@ mod tests {
     #[test]
     fn a_warning_stands_while_a_critical_alarm_is_pending() {
         let values = [32.0, 32.0, 32.0, 40.0, 45.0, 45.0].map(Some);
-        let (warn, fail) = (Some(Status::Warn), Some(Status::Fail));
+        let warn = Some(Status::Warn);
+        let fail = Some(Status::Fail);
         let expected = [None, None, warn, warn, warn, fail];
         assert_eq!(statuses("{above: {warning: 30, critical: 35}, after: 2m}", &values), expected);
     }
@@ -373,7 +378,8 @@ mod tests {
 
     #[test]
     fn a_part_without_health_is_unknown_only_if_it_had_one() {
-        let (unrated, healthy) = (rated(None, UNRATED, None), rated(Some(0.0), "enabled", Some(Health::Ok)));
+        let unrated = rated(None, UNRATED, None);
+        let healthy = rated(Some(0.0), "enabled", Some(Health::Ok));
         let statuses = evaluate_all("{from: machine}", &[unrated.clone(), healthy, unrated]);
         assert_eq!(statuses, [None, None, Some(Status::Unknown)]);
     }

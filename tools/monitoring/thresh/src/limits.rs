@@ -170,7 +170,7 @@ impl Limit {
             selector_fields.iter().filter_map(|(key, name)| Some(format!("{key} {}", name.as_deref()?)));
         let labels = self.labels.iter().map(|(label, text)| format!("{label} {text}"));
         let conditions: Vec<_> = selector_fields.chain(labels).filter(|name| !name.ends_with(" *")).collect();
-        (!conditions.is_empty()).then(|| conditions.join(", "))
+        if conditions.is_empty() { None } else { Some(conditions.join(", ")) }
     }
 }
 

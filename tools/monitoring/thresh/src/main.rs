@@ -198,9 +198,12 @@ impl LimitChecker<'_> {
 
     /// Reports a machine that could not be read, also if no entry matches it.
     fn check_scrape(&mut self, scrape: &Scrape, out: &mut Out) -> cli::Result<()> {
-        let (metric, default_limit) = (alarm::scrape_metric(scrape), Limit::of_machine());
+        let metric = alarm::scrape_metric(scrape);
+        let default_limit = Limit::of_machine();
         let entry = self.limits.find_match(&metric);
-        entry.iter().for_each(|(index, _)| self.entry_has_matched[*index] = true);
+        if let Some((index, _)) = &entry {
+            self.entry_has_matched[*index] = true;
+        }
         // Limits for the values of a target do not apply to this one.
         let limit = entry.map(|(_, limit)| limit).filter(|limit| limit.from_machine || limit.ignore);
         let limit = limit.unwrap_or(&default_limit);

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn retransmission_needs_the_same_sender_and_content_within_the_ttl() {
         let [switch, router] = [5, 6].map(|host| SocketAddr::from(([10, 0, 0, host], 4242)));
-        let (mut informs, now) = (RecentInforms::default(), Instant::now());
+        let mut informs = RecentInforms::default();
+        let now = Instant::now();
         *informs.delivery_state(switch, &inform(7, 1), now) = DeliveryState::Delivered;
         assert_eq!(*informs.delivery_state(switch, &inform(7, 2), now), DeliveryState::New);
         assert_eq!(*informs.delivery_state(switch, &inform(8, 1), now), DeliveryState::New);

@@ -140,7 +140,8 @@ impl Listeners {
             let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::V4(SocketAddrV4::from(*v4)));
             v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::V6(SocketAddrV6::from(*v6))))
         });
-        let (length, reply_to) = (message.bytes, from.ok_or(ErrorKind::InvalidData)?);
+        let length = message.bytes;
+        let reply_to = from.ok_or(ErrorKind::InvalidData)?;
         let from = SocketAddr::new(reply_to.ip().to_canonical(), reply_to.port());
         Ok(Datagram {
             sender: from,

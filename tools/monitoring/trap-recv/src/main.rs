@@ -140,7 +140,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         // Reply only after the flush, because an acknowledgement confirms delivery.
         if outputs.flush()? {
-            replies.iter().for_each(|(request, reply)| listeners.reply(request, reply));
+            for (request, reply) in &replies {
+                listeners.reply(request, reply);
+            }
         }
         limiter.sweep_expired();
         outputs.counts.lost = listeners.report_drops();

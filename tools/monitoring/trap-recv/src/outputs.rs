@@ -47,8 +47,8 @@ pub(crate) struct Counts {
 
 impl<'a> Outputs<'a> {
     pub(crate) fn open(zabbix: Option<&Path>, rejects: Option<&Path>, out: &'a mut Out) -> Result<Self> {
-        let (zabbix, rejects) =
-            (zabbix.map(TrapperFile::open).transpose()?, rejects.map(RejectWriter::append).transpose()?);
+        let zabbix = zabbix.map(TrapperFile::open).transpose()?;
+        let rejects = rejects.map(RejectWriter::append).transpose()?;
         Ok(Self {
             out,
             zabbix,
@@ -107,7 +107,10 @@ impl<'a> Outputs<'a> {
         } else {
             self.counts.answered += 1;
         }
-        let Some(file) = self.zabbix.as_mut().filter(|_| state != DeliveryState::Delivered) else {
+        if state == DeliveryState::Delivered {
+            return Ok(DeliveryState::Delivered);
+        }
+        let Some(file) = self.zabbix.as_mut() else {
             return Ok(DeliveryState::Delivered);
         };
         let Err(error) = file.append(&trap) else {

@@ -100,7 +100,9 @@ impl RateLimiter {
 
 fn warn_about_drops(from: IpAddr, window: &SourceWindow, rate: Rate) {
     if window.filtered_count > 0 {
-        let (filtered, limit, seconds) = (window.filtered_count, rate.count, rate.window.as_secs_f64());
+        let filtered = window.filtered_count;
+        let limit = rate.count;
+        let seconds = rate.window.as_secs_f64();
         cli::warn(format!("{filtered} messages from {from} were left out: more than {limit} in {seconds} s"));
     }
 }

@@ -134,12 +134,14 @@ impl Receiver {
             let message = "its clock went back: a replayed message, or a sender with a reset clock; SIGHUP resets all known clocks";
             return rejected(message);
         }
-        let reply = (scoped_pdu.pdu.kind == PduType::Inform).then(|| {
+        let reply = if scoped_pdu.pdu.kind == PduType::Inform {
             let pdu = Pdu { kind: PduType::Response, ..scoped_pdu.pdu.clone() };
             let (boots, time) = self.clock.now();
             let header = V3Header { engine_boots: boots, engine_time: time, ..v3_message.header.clone() };
-            ScopedPdu { pdu, ..scoped_pdu.clone() }.seal(&header, keys.as_ref(), self.next_salt())
-        });
+            Some(ScopedPdu { pdu, ..scoped_pdu.clone() }.seal(&header, keys.as_ref(), self.next_salt()))
+        } else {
+            None
+        };
         accept_notification(
             Notification { version: "3", user: Some(login.name), body: Body::Pdu(scoped_pdu.pdu) },
             reply,
@@ -147,7 +149,10 @@ impl Receiver {
     }
 
     fn report_if_requested(&mut self, message: &V3Message, reason: u32) -> Option<Vec<u8>> {
-        message.is_reportable().then(|| self.encode_report(message, reason, None))
+        if !message.is_reportable() {
+            return None;
+        }
+        Some(self.encode_report(message, reason, None))
     }
 
     /// Encodes a Report PDU with the `usmStats` counter `reason` and the local engine ID and clock.

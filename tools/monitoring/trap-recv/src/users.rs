@@ -100,7 +100,8 @@ fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
 
 fn parse_user(name: &str, field: &Field) -> Option<User> {
     let mut keys = field.mapping()?;
-    let (auth, privacy) = (keys.get("auth"), keys.get("privacy"));
+    let auth = keys.get("auth");
+    let privacy = keys.get("privacy");
     let uses_privacy = privacy.is_some() || keys.get("privacy_password").is_some();
     // SNMP v3 has no privacy without authentication.
     let uses_auth = uses_privacy || auth.is_some() || keys.get("password").is_some();

@@ -73,9 +73,15 @@ fn format_entry(trap: &Trap) -> String {
     };
     write_field("trap", trap.oid.as_deref().unwrap_or("unnamed"));
     write_field("version", &trap.version);
-    trap.user.iter().for_each(|user| write_field("user", user));
-    trap.uptime_ms.iter().for_each(|uptime| write_field("uptime_ms", &uptime.to_string()));
-    trap.event.iter().for_each(|event| write_field("event", &event.message));
+    if let Some(user) = &trap.user {
+        write_field("user", user);
+    }
+    if let Some(uptime) = &trap.uptime_ms {
+        write_field("uptime_ms", &uptime.to_string());
+    }
+    if let Some(event) = &trap.event {
+        write_field("event", &event.message);
+    }
     for variable in &trap.variables {
         match &variable.value {
             serde_json::Value::String(value) => write_field(&variable.oid, value),
@@ -118,7 +124,8 @@ mod tests {
     #[test]
     fn reopens_the_file_after_a_rotation() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, rotated_path) = (dir.path().join("traps"), dir.path().join("traps.1"));
+        let path = dir.path().join("traps");
+        let rotated_path = dir.path().join("traps.1");
         let mut file = TrapperFile::open(&path).unwrap();
         file.append(&trap("one")).unwrap();
         std::fs::rename(&path, &rotated_path).unwrap();

@@ -79,20 +79,32 @@ impl Target {
         earlier_rows: &[Row],
         assume_complete: bool,
     ) -> Result<Vec<Row>, SkipReason> {
-        let unconfirmed_reason = (self.scrape_count == 0 && !assume_complete).then(|| SkipReason {
-            message: "no `scrape` record confirms that its metrics are complete".to_owned(),
-            hint: "use --no-scrape for metrics that never have one",
-        });
-        let empty_reason = (self.rows.len() == self.scrape_count).then(|| SkipReason {
-            message: self.partial_reason.clone().unwrap_or_else(|| "it has no values".to_owned()),
-            hint: "an empty discovery would remove all its items",
-        });
+        let unconfirmed_reason = if self.scrape_count == 0 && !assume_complete {
+            Some(SkipReason {
+                message: "no `scrape` record confirms that its metrics are complete".to_owned(),
+                hint: "use --no-scrape for metrics that never have one",
+            })
+        } else {
+            None
+        };
+        let empty_reason = if self.rows.len() == self.scrape_count {
+            Some(SkipReason {
+                message: self.partial_reason.clone().unwrap_or_else(|| "it has no values".to_owned()),
+                hint: "an empty discovery would remove all its items",
+            })
+        } else {
+            None
+        };
         if let Some(reason) = self.skip_reason.or(unconfirmed_reason).or(empty_reason) {
             return Err(reason);
         }
         let kept_rows = earlier_rows.iter().filter(|_| self.partial_reason.is_some()).filter_map(|row| {
             let key = (row.get("{#METRIC}")?.clone(), row.get("{#ID}")?.clone());
-            (row.contains_key("{#NAME}") && !self.inactive_items.contains(&key)).then(|| (key, row.clone()))
+            if row.contains_key("{#NAME}") && !self.inactive_items.contains(&key) {
+                Some((key, row.clone()))
+            } else {
+                None
+            }
         });
         let rows: BTreeMap<_, _> = kept_rows.chain(self.derived_rows).chain(self.rows).collect();
         Ok(rows.into_values().collect())
@@ -123,7 +135,7 @@ fn metric_row(metric: &Metric) -> Row {
     };
     // Strip the part's name from the measure, to avoid "Event log: event log entries".
     let name_prefix = format!("{} ", row["{#NAME}"].to_lowercase());
-    row.insert(lld_macro("measure"), measure.strip_prefix(&name_prefix).unwrap_or(&measure).to_owned());
+    row.insert(lld_macro("measure"), measure.trim_prefix(&name_prefix).to_owned());
     // Zabbix displays boolean metrics differently from other numbers.
     if matches!(metric.name.as_str(), "power_on" | "link_up") {
         row.insert(lld_macro("yes_no"), metric.name.clone());
@@ -204,8 +216,12 @@ mod tests {
 
     fn rows(metrics: &[Metric], scrapes: &[Scrape], earlier_rows: &[Row]) -> Result<Vec<Row>, SkipReason> {
         let mut target = Target::default();
-        metrics.iter().for_each(|metric| target.add_metric(metric));
-        scrapes.iter().for_each(|scrape| target.add_scrape(scrape));
+        for metric in metrics {
+            target.add_metric(metric);
+        }
+        for scrape in scrapes {
+            target.add_scrape(scrape);
+        }
         target.into_rows(earlier_rows, false)
     }
 
@@ -227,7 +243,8 @@ mod tests {
 
     #[test]
     fn discovery_is_independent_of_order_and_values() {
-        let (a, b) = (metric("a", Some(1.0), "enabled"), metric("b", Some(2.0), "enabled"));
+        let a = metric("a", Some(1.0), "enabled");
+        let b = metric("b", Some(2.0), "enabled");
         let changed_metric = Metric { value: Some(3.0), ..a.clone() };
         let json = discovery(&[a, b.clone()], &[scrape(true)]).unwrap();
         assert_eq!(json, discovery(&[b, changed_metric], &[scrape(true)]).unwrap());

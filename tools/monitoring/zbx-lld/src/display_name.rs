@@ -29,7 +29,7 @@ pub(crate) fn quantity_name(name: &str, unit: &str) -> String {
         other => other,
     };
     let short_name = name.strip_suffix(unit).and_then(|name| name.strip_suffix('_')).unwrap_or(name);
-    short_name.strip_prefix("interface_").unwrap_or(short_name).replace('_', " ")
+    short_name.trim_prefix("interface_").replace('_', " ")
 }
 
 /// Describes a `part_info` metric by its labels, since its value is always 1.

@@ -110,13 +110,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let has_state = args.state.path().is_some();
     let (targets, passthrough) =
         read_input(args, (has_state && args.passthrough).then_some(&mut state.parts))?;
-    let (target_count, mut printed_count) = (targets.len(), 0);
+    let target_count = targets.len();
+    let mut printed_count = 0;
     if target_count == 0 {
         return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
     for (name, target) in targets {
-        let partial_reason = target.partial_reason.clone().filter(|_| !has_state);
-        let earlier_rows = state.rows.get(&name).filter(|_| target.partial_reason.is_some());
+        let partial_reason = if has_state { None } else { target.partial_reason.clone() };
+        let earlier_rows = if target.partial_reason.is_some() { state.rows.get(&name) } else { None };
         let earlier_rows = earlier_rows.map(|json| serde_json::from_str::<Vec<Row>>(json)).transpose();
         let earlier_rows = earlier_rows.invalid("reading the state")?.unwrap_or_default();
         let rows = match target.into_rows(&earlier_rows, args.no_scrape) {
@@ -162,7 +163,8 @@ fn read_input(
     args: &Args,
     mut parts: Option<&mut KnownParts>,
 ) -> cli::Result<(BTreeMap<String, Target>, Vec<String>)> {
-    let (mut targets, mut passthrough) = (BTreeMap::<_, Target>::new(), Vec::new());
+    let mut targets = BTreeMap::<_, Target>::new();
+    let mut passthrough = Vec::new();
     let context = format!("reading {}", args.input);
     for (number, record) in args.input.records::<Value>()?.enumerate() {
         let record = record?;
@@ -173,7 +175,9 @@ fn read_input(
         match record["record"].as_str() {
             Some("metric") => {
                 let metric: Metric = serde_json::from_value(record.clone()).invalid(record_context())?;
-                parts.iter_mut().for_each(|parts| parts.observe(&metric));
+                if let Some(parts) = &mut parts {
+                    parts.observe(&metric);
+                }
                 targets.entry(metric.target.clone()).or_default().add_metric(&metric);
             }
             Some("scrape") => {

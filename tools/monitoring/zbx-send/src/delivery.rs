@@ -68,7 +68,8 @@ impl Delivery {
         values: &[Value],
         mut before_search: impl FnMut() -> Result<()>,
     ) -> Result<Vec<Value>> {
-        let (mut pending, mut dropped): (Vec<_>, _) = (values.iter().collect(), Vec::new());
+        let mut pending: Vec<_> = values.iter().collect();
+        let mut dropped = Vec::new();
         for _ in 0..MAX_SEND_ROUNDS {
             let mut batches = BTreeMap::<_, Vec<_>>::new();
             for value in std::mem::take(&mut pending) {
@@ -206,7 +207,9 @@ impl Delivery {
                 return Err(Error::invalid("sending", "no server given"));
             };
             if let Err(error) = retry.after(error) {
-                failures.iter().for_each(|(server, error)| cli::warn(format!("asking {server}: {error}")));
+                for (server, error) in &failures {
+                    cli::warn(format!("asking {server}: {error}"));
+                }
                 if self.stop.is_requested() {
                     return Err(Error::unavailable(format!("asking {server}"), self.stop.reason()));
                 }
@@ -219,8 +222,11 @@ impl Delivery {
 impl<'a> Probe<'a> {
     fn for_value(value: &'a Value) -> Self {
         let Value { host, key, value, clock, ns, state, .. } = value;
-        let unsupported =
-            (*state != 0).then_some(UnsupportedReason { value, clock: *clock, ns: *ns, state: *state });
+        let unsupported = if *state != 0 {
+            Some(UnsupportedReason { value, clock: *clock, ns: *ns, state: *state })
+        } else {
+            None
+        };
         Self { host, key, unsupported }
     }
 }

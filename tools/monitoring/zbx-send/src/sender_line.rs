@@ -61,7 +61,8 @@ pub(crate) fn open(
     if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0) {
         cli::warn(format!("{context}: it is empty"));
     }
-    let (mut rest, mut head) = (InterruptibleReader::new(file, stop), Vec::new());
+    let mut rest = InterruptibleReader::new(file, stop);
+    let mut head = Vec::new();
     while head.len() < MAX_HEAD_BYTES && !head.trim_ascii_start().contains(&b'\n') {
         let mut chunk = [0; MAX_HEAD_BYTES];
         match rest.read(&mut chunk).context(&context)? {

@@ -95,7 +95,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut spool = Spool::open(&dir.path().join("new")).unwrap();
         let batches: Vec<_> = (0..12).map(|clock| vec![Value { clock, ..Value::default() }]).collect();
-        batches.iter().for_each(|batch| drop(spool.save(batch).unwrap()));
+        for batch in &batches {
+            drop(spool.save(batch).unwrap());
+        }
         let (_lock, files) = spool.lock_pending().unwrap().unwrap();
         let loaded_batches: Vec<_> = files.iter().map(|path| load(path).unwrap().unwrap()).collect();
         assert_eq!(loaded_batches, batches);

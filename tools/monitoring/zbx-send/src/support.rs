@@ -56,7 +56,8 @@ pub(crate) struct SupportChecker {
 
 impl SupportChecker {
     pub(crate) fn new(url: &Url, access: &ConnectionArgs, stop: &Arc<StopSignal>) -> Self {
-        let (sent_clocks, unsupported_items) = (BTreeMap::new(), BTreeMap::new());
+        let sent_clocks = BTreeMap::new();
+        let unsupported_items = BTreeMap::new();
         Self {
             url: url.to_string(),
             connection_args: access.clone(),
@@ -89,8 +90,9 @@ impl SupportChecker {
 
     fn poll_unsupported(&self) -> Result<Vec<ZabbixItem>> {
         let context = format!("asking {}", self.url);
-        let (access, deadline, stop) =
-            (&self.connection_args, Instant::now() + API_TIMEOUT, Arc::clone(&self.stop));
+        let access = &self.connection_args;
+        let deadline = Instant::now() + API_TIMEOUT;
+        let stop = Arc::clone(&self.stop);
         let policy = RetryPolicy {
             request_timeout: *access.request_timeout,
             max_attempts: access.tries,
@@ -121,7 +123,8 @@ impl SupportChecker {
     /// Returns the unsupported items among those that were sent values, and whether all the others have
     /// stored their values.
     fn classify(&self, items: Vec<Item>) -> (Vec<ZabbixItem>, bool) {
-        let (mut unsupported_items, mut all_arrived) = (Vec::new(), true);
+        let mut unsupported_items = Vec::new();
+        let mut all_arrived = true;
         for item in items {
             let Some(ItemHost { host }) = item.hosts.into_iter().next() else { continue };
             let Some(clock) = self.sent_clocks.get(&host).and_then(|items| items.get(&item.key)) else {

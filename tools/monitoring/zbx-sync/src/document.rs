@@ -60,7 +60,7 @@ pub(crate) fn desired_host(
     for &interface in &options.interfaces {
         let (kind, _, port) = INTERFACE_TYPES[interface as usize];
         if let Some(address) = interface_address(interface, record) {
-            let details = options.snmp_v3.details().filter(|_| interface == InterfaceType::Snmp);
+            let details = if interface == InterfaceType::Snmp { options.snmp_v3.details() } else { None };
             let entry = Content::Interface { address, port: port.to_owned() }.into();
             host.add_interface(kind, true, Entry { details: details.unwrap_or_default(), ..entry });
         }

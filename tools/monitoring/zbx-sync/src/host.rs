@@ -214,7 +214,8 @@ impl Host {
         for (key @ (section, name), entry) in &desired.entries {
             let live_entry = self.entries.get(key);
             let is_up_to_date = live_entry.is_some_and(|live_entry| live_entry.content == entry.content);
-            let (content, renew) = (entry.content.clone(), entry.renew);
+            let content = entry.content.clone();
+            let renew = entry.renew;
             let mut merged_entry = Entry { content, renew, ..live_entry.cloned().unwrap_or_default() };
             snmp_v3::merge_details(&mut merged_entry, entry);
             merged_host.entries.insert(key.clone(), merged_entry);

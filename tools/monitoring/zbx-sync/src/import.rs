@@ -68,7 +68,7 @@ impl Import {
         let change = |template: &ChangedObject| {
             let target =
                 format!("template {}", template.after["template"].as_str().unwrap_or("without a name"));
-            let before = template.before.is_some().then_some("as in Zabbix");
+            let before = if template.before.is_some() { Some("as in Zabbix") } else { None };
             let change = file_transaction::setting_change(&target, &target, before, Some("as in the file"));
             Change { path: None, diff: None, before_sha256: None, after_sha256: None, ..change }
         };
@@ -100,8 +100,10 @@ fn normalised(object: &Value, defaults: &[(&str, &str)]) -> Value {
     }
     let has_formula = object["filter"]["evaltype"] == "FORMULA";
     if let Some(conditions) = object.pointer_mut("/filter/conditions").and_then(Value::as_array_mut) {
-        for condition in conditions.iter_mut().filter_map(Value::as_object_mut).filter(|_| !has_formula) {
-            condition.remove("formulaid");
+        if !has_formula {
+            for condition in conditions.iter_mut().filter_map(Value::as_object_mut) {
+                condition.remove("formulaid");
+            }
         }
         conditions
             .sort_by_key(|condition| ["macro", "operator", "value"].map(|name| condition[name].to_string()));

@@ -276,10 +276,11 @@ fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Resul
         ObjectCommand::Undo { .. } => None,
     };
     let is_undoing = sync_options.is_none();
-    let (mut imported, mut pending) = (Vec::new(), Vec::new());
+    let mut imported = Vec::new();
+    let mut pending = Vec::new();
     let open = |options: &SyncOptions, cycle: &cli::RunContext| {
         let store = open_store(options, cycle, is_undoing)?;
-        if let Some(file) = options.import.as_ref().filter(|_| !is_undoing) {
+        if !is_undoing && let Some(file) = &options.import {
             let import = Import::read(file, &store.server)?;
             pending = import.changes(&store.server)?;
             if !pending.is_empty() && matches!(command, ObjectCommand::Apply { .. }) {
@@ -299,9 +300,13 @@ fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Resul
         Ok(store)
     };
     let result = command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options));
-    imported.iter().try_for_each(|change| out.emit(change))?;
+    for change in &imported {
+        out.emit(change)?;
+    }
     if matches!(command, ObjectCommand::Plan(_)) {
-        pending.iter().try_for_each(|change| out.emit(change))?;
+        for change in &pending {
+            out.emit(change)?;
+        }
     } else {
         out.emit_findings(pending.iter().map(|change| TEMPLATE_RULE.pass_if(&change.target, false)))?;
     }
@@ -319,7 +324,8 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
         secrets.insert(name.to_owned(), secret_text);
     }
     let server = Server::open(&options.url, &options.access, cycle)?;
-    let (is_renewing, is_pruning) = (options.renew_secrets && !is_undoing, options.prune);
+    let is_renewing = options.renew_secrets && !is_undoing;
+    let is_pruning = options.prune;
     Ok(Store {
         server,
         secrets,

@@ -111,12 +111,19 @@ pub(crate) struct LiveHost {
 
 impl HostReply {
     pub(crate) fn into_live(mut self, name: &str) -> LiveHost {
-        let (mut host, mut entry_ids) = (Host::default(), BTreeMap::new());
+        let mut host = Host::default();
+        let mut entry_ids = BTreeMap::new();
         self.properties.insert("status".to_owned(), self.status.as_str().into());
         host.settings = self.settings(name);
-        self.groups.iter().for_each(|group| host.add(Section::Groups, &group.name));
-        self.templates.iter().for_each(|template| host.add(Section::Templates, &template.host));
-        self.tags.iter().for_each(|tag| host.add_tag(&tag.tag, &tag.value));
+        for group in &self.groups {
+            host.add(Section::Groups, &group.name);
+        }
+        for template in &self.templates {
+            host.add(Section::Templates, &template.host);
+        }
+        for tag in &self.tags {
+            host.add_tag(&tag.tag, &tag.value);
+        }
         for Macro { hostmacroid, name, value, description } in self.macros {
             let content = match value {
                 MacroValue::Text { value } => Content::Text { value },

@@ -40,7 +40,9 @@ impl Request<'_> {
         };
         match encryption {
             Some(Value::Object(fields)) => {
-                fields.into_iter().for_each(|(field, value)| parameters[field] = value);
+                for (field, value) in fields {
+                    parameters[field] = value;
+                }
             }
             _ if self.live_host.is_some() => self.lost_secrets.push("its earlier pre-shared key".to_owned()),
             _ => {}

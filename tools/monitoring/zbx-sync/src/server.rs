@@ -62,7 +62,9 @@ struct Template {
 
 impl Server {
     pub(crate) fn open(url: &Url, access: &ConnectionArgs, cycle: &cli::RunContext) -> Result<Self> {
-        let (url, deadline, stop) = (url.to_string(), cycle.deadline, cycle.stop.clone());
+        let url = url.to_string();
+        let deadline = cycle.deadline;
+        let stop = cycle.stop.clone();
         let policy = RetryPolicy {
             request_timeout: *access.request_timeout,
             max_attempts: access.tries,

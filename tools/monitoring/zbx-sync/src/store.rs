@@ -84,8 +84,10 @@ impl Store {
             cli::warn_finding(&finding);
         }
         let reason = format!("restored without {}", request.lost_secrets.join(", "));
-        Ok((!request.lost_secrets.is_empty())
-            .then(|| rejection(name, reason, "set these secrets again in Zabbix")))
+        if request.lost_secrets.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(rejection(name, reason, "set these secrets again in Zabbix")))
     }
 
     /// Deletes a host; returns the reason if it stays.
@@ -137,11 +139,15 @@ impl Store {
         }
         let remaining_checks =
             &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
-        Ok((!remaining_checks.is_empty()).then(|| {
+        if remaining_checks.is_empty() {
+            return Ok(None);
+        }
+
+        Ok(Some(
             UNLINKED_TEMPLATE_RULE
                 .pass_if(name, false)
-                .with_current(summarize(remaining_checks.into_iter().collect()))
-        }))
+                .with_current(summarize(remaining_checks.into_iter().collect())),
+        ))
     }
 }
 
@@ -252,9 +258,10 @@ fn rejection(name: &str, reason: String, fix: &str) -> RefusedChange {
 }
 
 fn as_error(rejection: Option<RefusedChange>) -> Result<()> {
-    rejection.map_or(Ok(()), |rejection| {
-        Err(Error::invalid(format!("changing host {}", rejection.name), rejection.reason))
-    })
+    if let Some(rejection) = rejection {
+        return Err(Error::invalid(format!("changing host {}", rejection.name), rejection.reason));
+    }
+    Ok(())
 }
 
 /// Joins the first five names, followed by the number of the rest.

@@ -27,7 +27,7 @@ pub(crate) struct Entry {
 fn task_lines() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     let mut task = OTHER_TASK;
     TASKS.lines().filter(|line| !line.starts_with('#')).filter_map(move |line| {
-        task = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')).unwrap_or(task);
+        task = line.strip_circumfix('[', ']').unwrap_or(task);
         line.split_once(": ").map(|(name, keywords)| (name, task, keywords))
     })
 }

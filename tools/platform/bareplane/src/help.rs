@@ -22,7 +22,9 @@ pub(crate) fn print(words: &[String], is_text: bool, out: &mut Out) -> cli::Resu
         out.write(format!("{}{footer}", render(&entries)).trim_end().as_bytes())?;
         out.write(b"\n")?;
     } else {
-        entries.iter().try_for_each(|entry| out.emit(&entry.record()))?;
+        for entry in entries.iter() {
+            out.emit(&entry.record())?;
+        }
     }
     Ok(Answer::from(!entries.is_empty()))
 }
@@ -39,7 +41,7 @@ fn search(words: &[String]) -> Vec<Entry> {
     let matches = |entry: &Entry| {
         let own_words = split(&[entry.name, entry.summary, entry.keywords].join(" "));
         words.iter().all(|word| {
-            let singular = word.strip_suffix('s').unwrap_or(word);
+            let singular = word.trim_suffix('s');
             own_words.iter().any(|own| own.starts_with(word) || own == singular)
         })
     };

@@ -89,9 +89,9 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
             }
         }
         is_complete &= problems.is_empty();
-        problems
-            .iter()
-            .for_each(|problem| cli::warn(format!("{}: history incomplete: {problem}", result.host)));
+        for problem in problems.iter() {
+            cli::warn(format!("{}: history incomplete: {problem}", result.host));
+        }
     }
     let mut entries = merge_runs(entries, applies);
     let oldest = args.since.and_then(|since| SystemTime::now().checked_sub(*since));
@@ -107,7 +107,9 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     if is_text {
         out.write(entries.iter().map(render).collect::<String>().as_bytes())?;
     } else {
-        entries.iter().try_for_each(|entry| out.emit(entry))?;
+        for entry in entries.iter() {
+            out.emit(entry)?;
+        }
     }
     if entries.is_empty() && is_complete {
         cli::info("no changes found");
@@ -156,7 +158,10 @@ fn drop_copies_of_rolls(entries: &mut Vec<HistoryEntry>) {
     let mut seen: BTreeMap<Vec<String>, (SystemTime, Vec<String>)> = BTreeMap::new();
     entries.retain(|entry| {
         let time = values::time::parse_system_time(&entry.time);
-        let Some(time) = time.filter(|_| entry.tool == "node-roll") else { return true };
+        if entry.tool != "node-roll" {
+            return true;
+        }
+        let Some(time) = time else { return true };
         match seen.get_mut(&entry.changes) {
             Some((first, hosts)) if time < *first + MAX_SPREAD_OF_COPIES && !hosts.contains(&entry.host) => {
                 hosts.push(entry.host.clone());
@@ -180,7 +185,7 @@ fn read_local(cluster: &str, timeout: Duration) -> Result<HostResult> {
     let output = process::run(&mut command, &options).context("reading the local journals")?;
     Ok(HostResult {
         host: LOCALHOST.to_owned(),
-        error: (!output.exit.success()).then(|| "failed".to_owned()),
+        error: if output.exit.success() { None } else { Some("failed".to_owned()) },
         stdout: Some(String::from_utf8_lossy(&output.stdout).into_owned()),
         stderr: Some(String::from_utf8_lossy(&output.stderr).into_owned()),
         reason: None,
@@ -248,7 +253,7 @@ fn parse_entry(
             }
         }
     };
-    let undo = undo.filter(|_| entry.state == "done");
+    let undo = if entry.state == "done" { undo } else { None };
     entry.undo = undo.map(|undo| host.map_or_else(|| undo.clone(), |host| remote.ssh_line(host, &undo)));
     Some(entry)
 }

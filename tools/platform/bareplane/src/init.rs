@@ -201,7 +201,7 @@ fn warn_of_missing_settings(hosts: &[Host], document: &str) {
     let names = |access| {
         let names: Vec<_> =
             hosts.iter().filter(|host| host.facts.root_access == access).map(|host| &host.name).collect();
-        (!names.is_empty()).then(|| crate::abridged(&names))
+        if names.is_empty() { None } else { Some(crate::abridged(&names)) }
     };
     if let Some(names) = names(RootAccess::SudoWithPassword) {
         cli::warn_with_hint(
@@ -232,7 +232,9 @@ fn example_hosts() -> Vec<Host> {
             _ => vec!["worker"],
         };
         let address = IpAddr::from([10, 77, 0, number]);
-        let (user, interface, os) = ("root".to_owned(), "eth0".to_owned(), Some("debian-12".to_owned()));
+        let user = "root".to_owned();
+        let interface = "eth0".to_owned();
+        let os = Some("debian-12".to_owned());
         let facts = Facts {
             hostname: name.to_owned(),
             user,
@@ -263,7 +265,8 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
             }
         }
     }
-    let (mut hosts, mut errors) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut errors = Vec::new();
     for batch in destinations.chunks(MAX_PARALLEL_LOGINS) {
         let results: Vec<_> = std::thread::scope(|scope| {
             let threads: Vec<_> =
@@ -288,7 +291,9 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
         }
     }
     let last_error = errors.pop();
-    errors.iter().for_each(|error| cli::warn(error.to_string()));
+    for error in errors.iter() {
+        cli::warn(error.to_string());
+    }
     last_error.map_or(Ok(hosts), Err)
 }
 
@@ -298,7 +303,9 @@ fn choose_network(hosts: &mut [Host], args: &InitArgs) -> Result<()> {
         &args.node_cidr,
     );
     if args.node_cidr.is_empty() {
-        if let Some(other) = other.filter(|_| args.vip.is_none()) {
+        if args.vip.is_none()
+            && let Some(other) = other
+        {
             let Link { interface, network, .. } = &hosts[0].facts.links[0];
             cli::warn_with_hint(
                 format!("the cluster gets {network} on {interface}, but the hosts also share {other}"),
@@ -406,7 +413,9 @@ fn with_sections(platform: &str, are_enabled: bool) -> String {
 
 fn login_entries(facts: &Facts) -> Vec<String> {
     let mut entries = vec![format!("user: {}", yaml_string(&facts.user)), format!("port: {}", facts.port)];
-    entries.extend((facts.root_access != RootAccess::Login).then(|| "sudo: true".to_owned()));
+    if facts.root_access != RootAccess::Login {
+        entries.push("sudo: true".to_owned());
+    }
     if facts.root_access == RootAccess::SudoWithPassword {
         entries.push(format!("sudo_password: \"env:{SUDO_VARIABLE}\""));
     }
@@ -423,7 +432,9 @@ fn render_host(Host { name, destination, roles, facts }: &Host, defaults: &Facts
     if facts.root_access == RootAccess::Login && defaults.root_access != RootAccess::Login {
         login.push("sudo: false".to_owned());
     }
-    login.extend((destination != name).then(|| format!("host: {}", yaml_string(destination))));
+    if destination != name {
+        login.push(format!("host: {}", yaml_string(destination)));
+    }
     let ssh = if login.is_empty() { String::new() } else { format!(", ssh: {{{}}}", login.join(", ")) };
     let [name, address, interface] =
         [name, &link.address.to_string(), &link.interface].map(|text| yaml_string(text));
@@ -498,7 +509,8 @@ mod tests {
     #[test]
     fn cluster_networks_avoid_those_of_the_hosts() {
         let mut hosts = example_hosts().split_off(2);
-        let (address, network) = ("10.96.0.7".parse().unwrap(), "10.96.0.0/24".parse().unwrap());
+        let address = "10.96.0.7".parse().unwrap();
+        let network = "10.96.0.0/24".parse().unwrap();
         hosts[3].facts.links.push(Link { interface: "eth1".into(), address, network });
         assert!(render_platform("shop", &hosts, None, &[]).unwrap().contains("pod_cidr: 172.28.0.0/16"));
     }

@@ -75,7 +75,7 @@ fn select_tables(url: &str, args: &PipelineArgs) -> Result<Vec<String>> {
         args.table.iter().try_for_each(try_reading)?;
         // A table in the search path is listed without its schema, and SQLite reads a name in any case.
         let listed = |name: &String| {
-            let local_name = name.strip_prefix("public.").unwrap_or(name);
+            let local_name = name.trim_prefix("public.");
             let is_listed = |name: &&str| names.iter().any(|listed| listed == name);
             let other_case =
                 || names.iter().map(String::as_str).find(|listed| listed.eq_ignore_ascii_case(name));

@@ -155,7 +155,9 @@ impl RemoteArgs {
             words.extend(["-F".to_owned(), file.display().to_string(), host.name.clone()]);
         } else {
             words.extend(host.ssh.config.iter().flat_map(|file| ["-F".to_owned(), file.clone()]));
-            words.extend((host.ssh.port != 22).then(|| format!("-p{}", host.ssh.port)));
+            if host.ssh.port != 22 {
+                words.push(format!("-p{}", host.ssh.port));
+            }
             words.extend(host.ssh.key.iter().flat_map(|key| ["-i".to_owned(), key.clone()]));
             let user = host.ssh.user.as_ref().map_or_default(|user| format!("{user}@"));
             words.push(format!(
@@ -163,7 +165,9 @@ impl RemoteArgs {
                 host.ssh.host.clone().unwrap_or_else(|| ssh::client::address(host))
             ));
         }
-        words.extend((self.uses_sudo || host.ssh.sudo).then(|| "sudo".to_owned()));
+        if self.uses_sudo || host.ssh.sudo {
+            words.push("sudo".to_owned());
+        }
         format!("{} {command}", shell_line(&words)).trim_end().to_owned()
     }
 

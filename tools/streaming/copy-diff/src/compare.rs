@@ -99,7 +99,8 @@ pub(crate) fn compare(
 ) -> cli::Result<Outcome> {
     let digester = Digester::new(columns);
     let scan = |read: ReadRows, keeps_keys: bool| {
-        let (mut total, mut by_key) = (Total::default(), BTreeMap::<_, Total>::new());
+        let mut total = Total::default();
+        let mut by_key = BTreeMap::<_, Total>::new();
         read(&mut |row| {
             let hash = digester.hash(row);
             total.add(hash);
@@ -115,7 +116,8 @@ pub(crate) fn compare(
     }
     let (_, before) = scan(source, true)?;
     pause()?;
-    let ((copy_total, copied), (source_total, after)) = (scan(copy, true)?, scan(source, true)?);
+    let (copy_total, copied) = scan(copy, true)?;
+    let (source_total, after) = scan(source, true)?;
     let is_suspect =
         |key: &&String| copied.get(*key) != before.get(*key) && copied.get(*key) != after.get(*key);
     let suspects: BTreeSet<_> = before.keys().chain(copied.keys()).filter(is_suspect).collect();
@@ -143,9 +145,9 @@ mod tests {
     fn outcome(source: [&[(u8, u8)]; 2], copy: [&[(u8, u8)]; 2]) -> Outcome {
         let time = Cell::new(0);
         let read = |side: [&[(u8, u8)]; 2], on_row: OnRow| {
-            side[time.get()]
-                .iter()
-                .for_each(|(id, n)| on_row(format!(r#"{{"id":{id},"n":{n}}}"#).as_bytes()));
+            for (id, n) in side[time.get()].iter() {
+                on_row(format!(r#"{{"id":{id},"n":{n}}}"#).as_bytes());
+            }
             Ok(())
         };
         let columns = SourceColumns::parse(r#"{"columns":{"id":"int","n":"int"},"key":["id"]}"#).unwrap();

@@ -81,13 +81,15 @@ pub(crate) fn run(stream: &Stream, args: &Args, access: &Access, stop: &Arc<Stop
 
 /// Ends the current range of a pass. Returns whether that was the last one.
 fn advance(pass: &mut Pass, range: Option<KeyRange>) -> bool {
-    (pass.after, pass.attempts) = (range.and_then(|range| range.until), 0);
+    pass.after = range.and_then(|range| range.until);
+    pass.attempts = 0;
     pass.after.is_none()
 }
 
 impl Verifier<'_> {
     fn run(&mut self) -> cli::Result<()> {
-        let (started_at, is_bounded) = (Instant::now(), self.args.until.is_some());
+        let started_at = Instant::now();
+        let is_bounded = self.args.until.is_some();
         self.report(false)?;
         while !self.stop.is_requested() {
             self.reader.refresh()?;
@@ -121,13 +123,17 @@ impl Verifier<'_> {
     }
 
     fn forget_removed_copies(&mut self) -> cli::Result<()> {
-        let (tables, stream) = (&self.reader.state.tables, self.stream);
+        let tables = &self.reader.state.tables;
+        let stream = self.stream;
         let exists = |(sink, table): &CopyName| {
             tables.contains_key(table)
                 && stream.pipeline.sinks_of(stream.capture).any(|other| other.name() == sink)
         };
         let mut removed = self.comparisons.extract_if(.., |name, _| !exists(name));
-        removed.try_for_each(|((sink, table), _)| self.writer.put(&Entry::Comparison(sink, table, None)))
+        for ((sink, table), _) in removed {
+            self.writer.put(&Entry::Comparison(sink, table, None))?;
+        }
+        Ok(())
     }
 
     /// Returns the offset up to which a copy has the changes of a table, if both are in order.
@@ -197,7 +203,8 @@ impl Verifier<'_> {
         } else {
             match self.compare_range(name, &table, &pass) {
                 Ok(suspects) if suspects.keys.is_empty() => {
-                    (comparison.problem, has_ended) = (None, advance(&mut pass, suspects.range));
+                    comparison.problem = None;
+                    has_ended = advance(&mut pass, suspects.range);
                 }
                 Ok(suspects) => (comparison.problem, pass.suspects) = (None, Some(suspects)),
                 Err(error) if self.stop.is_requested() => return Err(error),
@@ -240,7 +247,8 @@ impl Verifier<'_> {
         table: &TableState,
         pass: &Pass,
     ) -> cli::Result<Suspects> {
-        let (state, offset) = (&self.reader.state, self.copy_offset(sink, table).unwrap_or_default());
+        let state = &self.reader.state;
+        let offset = self.copy_offset(sink, table).unwrap_or_default();
         let selection = Selection::new(
             self.stream.capture,
             &self.database.relations()?,
@@ -257,7 +265,9 @@ impl Verifier<'_> {
             self.access,
         )?;
 
-        let (digester, mut spill, mut count) = (Digester::new(&source.cleaned_columns), Spill::new(), 0_u32);
+        let digester = Digester::new(&source.cleaned_columns);
+        let mut spill = Spill::new();
+        let mut count = 0_u32;
         let mut add = |side, row: &[u8]| {
             let (key, hash) = digester.key_and_hash(row);
             spill.add(side, &key, hash);

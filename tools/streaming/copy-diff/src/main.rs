@@ -136,13 +136,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let access =
         Access { aws: &args.aws, catalog: &args.catalog, spool_dir: std::env::temp_dir(), stop: &stop };
     if args.follow {
-        let (capture, signal) = (Stream::find_capture(&pipeline, args.step.as_deref())?, Arc::clone(&stop));
+        let capture = Stream::find_capture(&pipeline, args.step.as_deref())?;
+        let signal = Arc::clone(&stop);
         let connection =
             args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || signal.is_requested());
         return follow::run(&Stream::new(&pipeline, capture, connection)?, args, &access, &stop)
             .map(|()| Answer::Yes);
     }
-    let (mut is_equal, mut compared) = (true, Vec::new());
+    let mut is_equal = true;
+    let mut compared = Vec::new();
     for sink in pipeline.sinks.iter().filter(is_selected) {
         let capture = Stream::find_capture(&pipeline, sink.capture())?;
         let stream = Stream::new(&pipeline, capture, args.brokers.connection(pipeline.kafka.as_ref())?)?;
@@ -248,9 +250,11 @@ impl Pair<'_> {
             Err(error) if error.status() == 2 => EQUAL.unknown(&target, &error.to_string()),
             Err(error) => return Err(error),
         };
-        let fix = finding.is_failing().then(|| {
-            capture_stream::resnapshot_command(self.stream.capture, table, &args.pipeline.to_string())
-        });
+        let fix = if finding.is_failing() {
+            Some(capture_stream::resnapshot_command(self.stream.capture, table, &args.pipeline.to_string()))
+        } else {
+            None
+        };
         Ok(Finding { fix, ..finding })
     }
 }

@@ -68,7 +68,8 @@ impl Database {
     ) -> cli::Result<()> {
         let mut reader = self.open(ReadOptions { range, ..self.options(table, &rules.columns) })?;
         let mut cleaner = TableCleaner::new(&rules.clean, reader.source_columns(), &cli::read_secret_bytes)?;
-        let (mut has_more, mut checked_at) = (true, Instant::now());
+        let mut has_more = true;
+        let mut checked_at = Instant::now();
         while has_more {
             if checked_at.elapsed() >= BLOCKING_CHECK_INTERVAL {
                 if reader.is_blocking().context(self.context())? {

@@ -87,7 +87,8 @@ impl Spill {
                 entries.resize(start + size, 0);
                 file.read_exact_at(&mut entries[start..], *offset)?;
             }
-            let (mut sums, mut rest) = (HashMap::<&[u8], [Option<u64>; 3]>::new(), &entries[..]);
+            let mut sums = HashMap::<&[u8], [Option<u64>; 3]>::new();
+            let mut rest = &entries[..];
             while let Some(([side, hash @ ..], after)) = rest.split_first_chunk::<9>() {
                 let end = after.iter().position(|byte| *byte == b'\n').ok_or(io::ErrorKind::InvalidData)?;
                 let sum = &mut sums.entry(&after[..end]).or_default()[usize::from(*side).min(2)];
@@ -112,10 +113,12 @@ mod tests {
     fn finds_the_same_keys_in_memory_and_in_the_file() {
         for max_buffered_bytes in [MAX_BUFFERED_BYTES, 100] {
             let mut spill = Spill { max_buffered_bytes, ..Spill::new() };
-            (0..500).for_each(|id| spill.add(Side::Table, &id.to_string(), 10));
-            (2..501)
-                .chain([7])
-                .for_each(|id| spill.add(Side::Copy, &id.to_string(), if id == 9 { 11 } else { 10 }));
+            for id in 0..500 {
+                spill.add(Side::Table, &id.to_string(), 10);
+            }
+            for id in (2..501).chain([7]) {
+                spill.add(Side::Copy, &id.to_string(), if id == 9 { 11 } else { 10 });
+            }
             spill.add(Side::Changed, "1", 0);
             let mut found = Vec::new();
             assert!(

@@ -34,7 +34,9 @@ pub(crate) fn render(
     };
     let mut code = [tasks, include_str!("../templates/definition.py")].join("\n\n");
     if !jobs.is_empty() {
-        variables.extend(site.is_none().then(|| ("DOCUMENT", json!(paths.document))));
+        if site.is_none() {
+            variables.push(("DOCUMENT", json!(paths.document)));
+        }
         variables.push(("JOBS", jobs.iter().map(|job| task(job, site)).collect()));
         let runner = if site.is_some() {
             include_str!("../templates/job_pods.py")

@@ -189,7 +189,8 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 
 fn parse_start_date(text: &str) -> Result<String, String> {
     let digit_pattern = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
-    let (month, day) = (text.get(5..7).unwrap_or_default(), text.get(8..10).unwrap_or_default());
+    let month = text.get(5..7).unwrap_or_default();
+    let day = text.get(8..10).unwrap_or_default();
     let is_valid =
         digit_pattern.eq(*b"0000-00-00") && ("01"..="12").contains(&month) && ("01"..="28").contains(&day);
     if is_valid {
@@ -219,8 +220,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let nifi = pipeline.nifi.clone();
     let files = render(args, pipeline)?;
-    for (_, content) in files.iter().filter(|_| args.image.is_none()) {
-        pipeline_options::warn_of_relative_paths(&args.pipeline, nifi.clone(), content);
+    if args.image.is_none() {
+        for (_, content) in &files {
+            pipeline_options::warn_of_relative_paths(&args.pipeline, nifi.clone(), content);
+        }
     }
     // Only systemd's units are several files.
     let place = |path: &Path, name: &str| {
@@ -241,8 +244,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
             files::replace(&path, content.as_bytes(), &Attributes::mode(0o644)).context(context)?;
         } else if args.json {
-            let (path, sha256) =
-                (format!("{}/{name}", args.target.directory()), files::sha256_hex(content.as_bytes()));
+            let path = format!("{}/{name}", args.target.directory());
+            let sha256 = files::sha256_hex(content.as_bytes());
             out.emit(&FileRecord {
                 node: None,
                 path,
@@ -264,8 +267,8 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
         return Err(Error::invalid("reading arguments", "systemd's units use no --image"));
     }
     let site = args.image.as_ref().map(|image| Site::new(&mut pipeline, image, args)).transpose()?;
-    let (default_document, default_state_dir) =
-        (format!("/etc/bareplane/{name}.yaml"), format!("/var/lib/bareplane/{name}"));
+    let default_document = format!("/etc/bareplane/{name}.yaml");
+    let default_state_dir = format!("/var/lib/bareplane/{name}");
     let host_paths = WorkerPaths {
         document: args.document.as_deref().unwrap_or(&default_document),
         state_dir: args.state.as_deref().unwrap_or(&default_state_dir),

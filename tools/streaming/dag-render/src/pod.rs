@@ -75,8 +75,8 @@ impl Site {
                 "{path} becomes {DATA_DIR}/{file}, on a new volume that ties its steps to one node"
             ));
         }
-        let (namespace, spark_image) =
-            (args.namespace.clone(), args.spark_image.clone().unwrap_or_else(|| pipeline.spark.image()));
+        let namespace = args.namespace.clone();
+        let spark_image = args.spark_image.clone().unwrap_or_else(|| pipeline.spark.image());
         let mut site = Self {
             pipeline: pipeline.clone(),
             namespace,
@@ -91,7 +91,8 @@ impl Site {
 
     /// Returns the name of a task's objects. It gets a hash if it is too long, or if another task could have it.
     pub(crate) fn object_name(&self, id: &str) -> String {
-        let (pipeline, label) = (&self.pipeline.name, id.replacen('.', "-", 1));
+        let pipeline = &self.pipeline.name;
+        let label = id.replacen('.', "-", 1);
         let name = format!("{pipeline}-{label}");
         let mut valid = name.to_lowercase().replace(['.', '_'], "-");
         if valid == name
@@ -148,7 +149,8 @@ impl Site {
         let data_steps = &self.references.data_steps;
         let data_size =
             data_steps.iter().filter_map(|step| self.workload(step).storage).max_by_key(|size| size.bytes);
-        let state = step.has_state.then(|| claim(&step.id, self.workload(&step.owner).storage));
+        let state =
+            if step.has_state { Some(claim(&step.id, self.workload(&step.owner).storage)) } else { None };
         state.into_iter().chain(self.uses_data(step).then(|| claim(DATA_ID, data_size))).collect()
     }
 
@@ -170,7 +172,9 @@ impl Site {
             ),
             ("tmp", "/tmp", json!({"emptyDir": {}})),
         ];
-        volumes.extend(self.uses_data(step).then(|| ("data", DATA_DIR, claim(DATA_ID))));
+        if self.uses_data(step) {
+            volumes.push(("data", DATA_DIR, claim(DATA_ID)));
+        }
         volumes
     }
 
@@ -213,8 +217,8 @@ impl Site {
         let is_spark = self.pipeline.is_spark_step(&step.owner);
         let (user, memory) =
             if is_spark { (SPARK_USER, ["1536Mi", "4Gi"]) } else { (NOBODY, ["128Mi", "2Gi"]) };
-        let (mut main, mut preparations) =
-            (self.container(step, "step", command, memory), step.preparations.clone());
+        let mut main = self.container(step, "step", command, memory);
+        let mut preparations = step.preparations.clone();
         if is_spark {
             preparations.push(argv(
                 "spark-render --pipeline",

@@ -57,7 +57,9 @@ impl References {
             references.secret(&mut kafka.security);
             if let Some(login) = &mut kafka.login {
                 references.secret(Some(&mut login.password));
-                login.ca_file.iter_mut().for_each(|path| references.secret_file(path));
+                for path in &mut login.ca_file {
+                    references.secret_file(path);
+                }
             }
             for (_, path) in
                 kafka.config.iter_mut().filter(|(name, _)| name.rsplit('.').next() == Some("location"))
@@ -171,7 +173,9 @@ impl References {
                     } else {
                         self.url(&mut lake.url);
                     }
-                    lake.catalog.iter_mut().for_each(|url| self.url(url));
+                    for url in &mut lake.catalog {
+                        self.url(url);
+                    }
                     self.secret(&mut lake.catalog_token);
                     self.secret(&mut lake.catalog_credential);
                 }
@@ -180,7 +184,9 @@ impl References {
                     self.secret(&mut warehouse.password);
                 }
                 Sink::Nosql(store) => {
-                    store.url.iter_mut().for_each(|url| self.url(url));
+                    for url in &mut store.url {
+                        self.url(url);
+                    }
                     self.secret(&mut store.password);
                 }
             }

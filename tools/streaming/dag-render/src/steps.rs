@@ -356,7 +356,8 @@ impl Planner<'_> {
     }
 
     fn topic_step(&self, TopicStep { name, from, engine, windows, .. }: &TopicStep) -> Step {
-        let (group, is_spark) = (format!("{}.{name}", self.pipeline.name), *engine == Engine::Spark);
+        let group = format!("{}.{name}", self.pipeline.name);
+        let is_spark = *engine == Engine::Spark;
         let command = if is_spark {
             self.spark_command(name)
         } else if let Some(windows) = windows {
@@ -384,7 +385,8 @@ impl Planner<'_> {
     }
 
     fn sink_steps(&self, sink: &Sink) -> Vec<Step> {
-        let (name, group) = (sink.name(), self.pipeline.sink_group(sink));
+        let name = sink.name();
+        let group = self.pipeline.sink_group(sink);
         if let Some(capture) = sink.capture() {
             let words =
                 if matches!(sink, Sink::Lake(_)) { "lake-sink --in topics" } else { "warehouse-load apply" };

@@ -35,13 +35,20 @@ pub(crate) fn render(
             "Spark's home is {state_dir}; move an existing Ivy cache (~/.ivy2*) there, or it downloads its jars again"
         ));
     }
-    let (mut units, mut wants) = (Vec::new(), String::new());
+    let mut units = Vec::new();
+    let mut wants = String::new();
     for step in steps {
-        let (name, description) =
-            (format!("bareplane-{pipeline}.{}", step.id), format!("Pipeline {pipeline}: {}", step.id));
+        let name = format!("bareplane-{pipeline}.{}", step.id);
+        let description = format!("Pipeline {pipeline}: {}", step.id);
         let timer = match step.cadence {
             Cadence::Daily => Some("OnCalendar=daily\nRandomizedDelaySec=1h\nPersistent=true"),
-            _ => (step.id == "check.lag").then_some("OnActiveSec=1min\nOnUnitInactiveSec=1min"),
+            _ => {
+                if step.id == "check.lag" {
+                    Some("OnActiveSec=1min\nOnUnitInactiveSec=1min")
+                } else {
+                    None
+                }
+            }
         };
         let commands = if timer.is_some() {
             format!("Type=oneshot\n{}", exec_start(&step.command(), false))

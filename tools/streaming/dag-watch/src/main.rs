@@ -129,7 +129,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let http = http_client::Client::new(&options).context("using the certificates")?;
     let deadline = Instant::now() + *args.timeout;
     let stop = Arc::new(StopSignal::on_signals().unavailable("waiting for signals")?);
-    let (http, base_url) = (http.with_stop(&stop), format!("{base_url}/api/v2"));
+    let http = http.with_stop(&stop);
+    let base_url = format!("{base_url}/api/v2");
     let api = AirflowClient {
         http,
         base_url,

@@ -52,7 +52,7 @@ impl StateFile {
             return Err(Error::invalid(context, format!("its run {} is at {saved_url}", state.run))
                 .hint("one file for each Airflow; if Airflow has moved, remove the file and use --run"));
         }
-        Ok((!state.done).then_some(state))
+        Ok(if state.done { None } else { Some(state) })
     }
 
     pub(crate) fn write(&self, state: &RunState) -> cli::Result<()> {

@@ -118,11 +118,14 @@ impl<'a> Watcher<'a> {
 
     /// Returns the hint on how to continue following the run.
     fn resume_hint(&self) -> String {
-        let hint_prefix = match self.run_state.as_deref() {
-            _ if self.is_paused => self.unpause_command(),
-            Some(_) if self.consecutive_failures == 0 => "the run is still going on".to_owned(),
-            Some(state) => format!("the run was {state} when Airflow last answered"),
-            None => "the state of the run is not known".to_owned(),
+        let hint_prefix = if self.is_paused {
+            self.unpause_command()
+        } else {
+            match self.run_state.as_deref() {
+                Some(_) if self.consecutive_failures == 0 => "the run is still going on".to_owned(),
+                Some(state) => format!("the run was {state} when Airflow last answered"),
+                None => "the state of the run is not known".to_owned(),
+            }
         };
         // Without a key or a state file, the same command would trigger another run.
         if self.args.trigger && self.args.key.is_none() && self.state_file.is_none() {
@@ -218,7 +221,8 @@ impl<'a> Watcher<'a> {
             self.polls += 1;
             let error = match request(self) {
                 Ok(response) => {
-                    (self.consecutive_failures, self.has_responded) = (0, true);
+                    self.consecutive_failures = 0;
+                    self.has_responded = true;
                     return Ok(response);
                 }
                 Err(http_client::Error::Stopped(_)) => return Err(WatchError::GaveUp("interrupted")),
@@ -266,7 +270,10 @@ impl<'a> Watcher<'a> {
     }
 
     fn save_state(&self) -> cli::Result<()> {
-        self.state_file.as_ref().map_or(Ok(()), |file| file.write(&self.saved_state))
+        if let Some(file) = &self.state_file {
+            file.write(&self.saved_state)?;
+        }
+        Ok(())
     }
 
     fn report_task_changes(&mut self, tasks: &[TaskInstance], out: &mut Out) -> cli::Result<()> {
@@ -354,7 +361,8 @@ mod tests {
             .with_deadline(Some(started_at + Duration::from_millis(50)))
             .unwrap();
         let stop = Arc::new(stop);
-        let (api, args) = (api(&silent_listener, &stop), args(&["--run", "r"]));
+        let api = api(&silent_listener, &stop);
+        let args = args(&["--run", "r"]);
         let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
         let poll_result = watcher.with_retries(|watcher| watcher.api.get_run("r"), true);
         assert!(matches!(poll_result, Err(WatchError::GaveUp("interrupted"))));
@@ -367,7 +375,8 @@ mod tests {
         for (responses, attached) in [(vec![CONFLICT], true), (vec![&CONFLICT[..0], CONFLICT], false)] {
             let airflow = TcpListener::bind("127.0.0.1:0").unwrap();
             let stop = Arc::new(StopSignal::on_signals().unwrap());
-            let (api, args) = (api(&airflow, &stop), args(&["--trigger"]));
+            let api = api(&airflow, &stop);
+            let args = args(&["--trigger"]);
             let server = std::thread::spawn(move || {
                 for response in responses {
                     let (mut stream, _) = airflow.accept().unwrap();
@@ -401,7 +410,8 @@ mod tests {
         assert!(watcher.resume_hint().starts_with("airflow dags unpause shop; "));
         watcher.check_paused(false);
         assert_eq!(watcher.resume_hint(), "the state of the run is not known; run this again to continue");
-        (watcher.run_state, watcher.consecutive_failures) = (Some("queued".into()), 2);
+        watcher.run_state = Some("queued".into());
+        watcher.consecutive_failures = 2;
         assert!(watcher.resume_hint().starts_with("the run was queued when Airflow last answered; "));
         watcher.consecutive_failures = 0;
         assert_eq!(watcher.resume_hint(), "the run is still going on; run this again to continue");

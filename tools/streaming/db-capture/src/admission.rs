@@ -83,28 +83,31 @@ pub(crate) fn find_breaking_change(before: &SourceColumns, after: &SourceColumns
             && new == "timestamp"
             && new_detail.is_none();
         let is_breaking = !gets_zone && (!can_hold(new, old) || old_detail != new_detail);
-        is_breaking.then(|| {
-            format!(
+        if is_breaking {
+            Some(format!(
                 "the column {name} was {}, and is {}",
                 old_detail.as_ref().unwrap_or(old),
                 new_detail.as_deref().unwrap_or(new)
-            )
-        })
+            ))
+        } else {
+            None
+        }
     });
     // A dropped column is followed, also if other columns take its place as the key.
     let has_dropped_key =
         !after.key.is_empty() && before.key.iter().any(|name| after.type_of(name).is_none());
-    renamed
-        .or(retyped)
-        .or_else(|| database::describe_key_change(Some(&before.key), &after.key).filter(|_| !has_dropped_key))
+    renamed.or(retyped).or_else(|| {
+        if has_dropped_key { None } else { database::describe_key_change(Some(&before.key), &after.key) }
+    })
 }
 
 /// Whether a type is of the same kind as an `old` one, and at least as wide.
 fn can_hold(new: &str, old: &str) -> bool {
     // The digits before and after the point.
     let digits = |name: &str| {
-        let (precision, scale) = name.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
-        let (precision, scale) = (precision.parse::<i32>().ok()?, scale.parse::<i32>().ok()?);
+        let (precision, scale) = name.strip_circumfix("decimal(", ')')?.split_once(',')?;
+        let precision = precision.parse::<i32>().ok()?;
+        let scale = scale.parse::<i32>().ok()?;
         Some((precision - scale, scale))
     };
     match (digits(new), digits(old)) {

@@ -72,7 +72,8 @@ fn check_table(
     name: &str,
     target: &str,
 ) -> cli::Result<Vec<Finding>> {
-    let (rules, context) = (selection.rules(name), "reading its columns");
+    let rules = selection.rules(name);
+    let context = "reading its columns";
     let columns = source.columns(name, &rules.columns).context(context)?;
     admission::check_not_a_twin(selection, name, &columns)?;
     let unmatched = ColumnTrace::check(rules, &columns, &SourceColumns::default())?;

@@ -53,7 +53,8 @@ impl Chunks {
 
     /// Notes that the transaction of the next chunk has started.
     pub(crate) fn begin(&mut self, range: KeyRange) {
-        (self.range, self.is_starting) = (range, true);
+        self.range = range;
+        self.is_starting = true;
     }
 
     /// Notes that the log has given all changes that the current chunk may have.
@@ -82,7 +83,8 @@ impl Chunks {
     /// Returns the changes to hold. Returns `None` if the snapshot must start again: after a truncate, or if a row with
     /// omitted values has moved between chunks.
     pub(crate) fn sort(&mut self, lines: &[u8]) -> Option<Vec<u8>> {
-        let (mut held, mut decoder) = (Vec::new(), Decoder::default());
+        let mut held = Vec::new();
+        let mut decoder = Decoder::default();
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             let Event::Row(change) = decoder.decode(line.trim_ascii_end()).ok()?? else { return None };
             self.sort_change(line, &change, &mut held)?;

@@ -68,7 +68,7 @@ impl HeldChanges {
         held.append(&lines)?;
 
         held.durable = Some((held_topic, key));
-        Ok((end.is_some() && count == stored.1).then_some(held))
+        Ok(if end.is_some() && count == stored.1 { Some(held) } else { None })
     }
 
     pub(crate) fn push(&mut self, lines: &[u8], broker: &dyn Broker) -> cli::Result<()> {

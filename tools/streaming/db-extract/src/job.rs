@@ -77,7 +77,7 @@ impl Settings {
         Ok(Self {
             url: database.url,
             password: database.password,
-            overlap: source.is_cursor_declared_safe().then_some(source.overlap),
+            overlap: if source.is_cursor_declared_safe() { Some(source.overlap) } else { None },
             query: ReadOptions {
                 table: source.table,
                 columns: source.columns,

@@ -115,11 +115,13 @@ mod tests {
     #[test]
     fn checkpoint_writes_grow_linearly_with_rows_of_one_timestamp() {
         let lines_written = |rows: u64| {
-            let (mut unsaved_rows, mut lines) = (0, 0);
+            let mut unsaved_rows = 0;
+            let mut lines = 0;
             for overlap_rows in (500..=rows).step_by(500) {
                 unsaved_rows += 500;
                 if is_checkpoint_due(unsaved_rows, overlap_rows) {
-                    (unsaved_rows, lines) = (0, lines + overlap_rows);
+                    unsaved_rows = 0;
+                    lines += overlap_rows;
                 }
             }
             lines

@@ -51,7 +51,10 @@ impl State {
         while self.pending_checkpoints.front().is_some_and(|checkpoint| checkpoint.rows <= rows) {
             newest_acked = self.pending_checkpoints.pop_front();
         }
-        newest_acked.map_or(Ok(()), |checkpoint| self.save(&checkpoint))
+        if let Some(checkpoint) = newest_acked {
+            self.save(&checkpoint)?;
+        }
+        Ok(())
     }
 
     /// Returns the row count that must be acknowledged, or `None` if no checkpoint is pending.

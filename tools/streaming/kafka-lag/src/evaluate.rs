@@ -19,7 +19,7 @@ impl PartitionOffsets {
     /// Returns the offset at which the group would resume, or `None` if it has nothing left to read.
     pub(crate) fn first_unread_offset(&self) -> Option<i64> {
         let resume_offset = self.committed.unwrap_or(self.begin).max(self.begin);
-        (resume_offset < self.end).then_some(resume_offset)
+        if resume_offset < self.end { Some(resume_offset) } else { None }
     }
 }
 
@@ -46,9 +46,13 @@ pub(crate) fn compute_lag(
     };
     let Some(committed) = offsets.committed else { return (None, age_ms, LagState::Uncommitted) };
     let lag = offsets.end - committed;
+    if lag < 0 {
+        return (None, None, LagState::Ahead);
+    }
+    if committed < offsets.begin {
+        return (Some(lag), age_ms, LagState::Expired);
+    }
     match lag {
-        _ if lag < 0 => (None, None, LagState::Ahead),
-        _ if committed < offsets.begin => (Some(lag), age_ms, LagState::Expired),
         // Offsets that hold only markers and aborted messages do not count as lag.
         1.. if probe != Probe::Empty => (Some(lag), age_ms, LagState::Behind),
         _ => (Some(0), None, LagState::CaughtUp),

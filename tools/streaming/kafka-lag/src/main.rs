@@ -193,7 +193,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let hold_duration = args.lasting.map(Duration::from);
     let hold_duration =
         hold_duration.or(is_max_from_document.then_some(watch_settings.lag_for.into())).unwrap_or_default();
-    let document = document.filter(|_| args.groups.is_empty() && !args.all);
+    let document = if args.groups.is_empty() && !args.all { document } else { None };
     let mut query = match &document {
         Some(document) => steps::query(document, args.step.as_deref())?,
         None => LagQuery { groups: args.groups.clone(), is_for_all_groups: args.all, ..LagQuery::default() },
@@ -269,7 +269,9 @@ impl Monitor {
                 }
             };
             let records = &measurement.records;
-            records.iter().filter(|_| self.exporter.is_none()).try_for_each(|record| out.emit(record))?;
+            for record in records.iter().filter(|_| self.exporter.is_none()) {
+                out.emit(record)?;
+            }
             out.flush()?;
             let mut findings = self.capture_findings(connection, records)?;
             let verdict = observer.judge(stalls, Instant::now());

@@ -54,7 +54,8 @@ impl Codec {
         &'a mut self,
         message: &'a kafka::Message,
     ) -> cli::Result<Result<Decoded<'a>, InvalidMessage>> {
-        let (key, value) = (message.key(), message.value());
+        let key = message.key();
+        let value = message.value();
         // Between two topics with schemas, a key keeps its bytes, and so its partition.
         let keeps_key = self.encodes_values() && self.encoders.key.is_none();
         let Some(decoder) = &mut self.decoder else { return Ok(Ok(Decoded { key, value })) };

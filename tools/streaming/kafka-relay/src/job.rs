@@ -80,8 +80,10 @@ pub(crate) struct Job {
 impl Job {
     pub(crate) fn from_args(args: &Args, document: Option<&pipeline::Pipeline>) -> cli::Result<Self> {
         let context = "reading arguments";
-        let (mut from, mut to) = (args.from.clone(), args.to.clone());
-        let (mut key_paths, mut is_raw) = (args.keys.clone(), args.raw);
+        let mut from = args.from.clone();
+        let mut to = args.to.clone();
+        let mut key_paths = args.keys.clone();
+        let mut is_raw = args.raw;
         if let (Some(document), Some(step), Some(file)) = (document, &args.step, &args.pipeline) {
             let source = document.sources.iter().find(|source| source.name == *step);
             let source = source.ok_or_else(|| {
@@ -98,7 +100,9 @@ impl Job {
                 )
                 .hint("use nifi-flow run"));
             }
-            (from, to, is_raw) = (Endpoint::Pipe, Endpoint::Topic(source.to.clone()), true);
+            from = Endpoint::Pipe;
+            to = Endpoint::Topic(source.to.clone());
+            is_raw = true;
             key_paths = document.topics.get(&source.to).map_or_default(|topic| topic.key.clone());
         }
         if from == Endpoint::Pipe && to == Endpoint::Pipe {

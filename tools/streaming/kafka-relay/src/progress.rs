@@ -154,7 +154,7 @@ impl RateLimiter {
             self.started_at = Instant::now();
             self.used_allowance = 0;
         }
-        (time_ahead > Duration::from_millis(5)).then_some(time_ahead)
+        if time_ahead > Duration::from_millis(5) { Some(time_ahead) } else { None }
     }
 }
 

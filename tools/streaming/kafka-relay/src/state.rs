@@ -98,7 +98,7 @@ fn read_checkpoint(path: &Path) -> cli::Result<Checkpoint> {
         StoredState::Versioned(checkpoint) => checkpoint,
         StoredState::OffsetsOnly(next) => {
             let identity_path = identity_path(path);
-            let topic = identity_path.exists().then(|| read_json(&identity_path)).transpose()?;
+            let topic = if identity_path.exists() { Some(read_json(&identity_path)?) } else { None };
             Checkpoint { version: STATE_FORMAT_VERSION, next, topic: topic.unwrap_or_default() }
         }
     })

@@ -176,7 +176,7 @@ impl LineRelay<'_> {
         if !keeps_blank_lines && line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
-        let invalid_row = InvalidRow::from_line(line.bytes).filter(|_| self.is_converted);
+        let invalid_row = if self.is_converted { InvalidRow::from_line(line.bytes) } else { None };
         let invalid_message = if let Some(row) = invalid_row {
             Some(InvalidMessage::new(row.reason))
         } else if line.is_too_long() {

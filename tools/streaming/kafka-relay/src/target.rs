@@ -80,9 +80,11 @@ impl Target {
             codec: job.codec.clone(),
             is_transactional: txn_id.is_some(),
             added_count: 0,
-            partitioner_check: may_move_keys.then(|| {
-                PartitionerCheck::new(&job.connection, partitioner, job.is_partitioner_from_document)
-            }),
+            partitioner_check: if may_move_keys {
+                Some(PartitionerCheck::new(&job.connection, partitioner, job.is_partitioner_from_document))
+            } else {
+                None
+            },
             earlier_ranges: BTreeMap::new(),
         })
     }

@@ -296,7 +296,8 @@ mod tests {
 
     fn update(topic: &str, before: Option<u32>, after: u32) -> TopicChange {
         let spec = |partitions| TopicSpec { partitions, replicas: 1, config: BTreeMap::new() };
-        let (before, after) = (before.map(spec), Some(spec(after)));
+        let before = before.map(spec);
+        let after = Some(spec(after));
         TopicChange {
             topic: topic.to_owned(),
             before,

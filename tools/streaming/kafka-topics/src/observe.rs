@@ -38,8 +38,8 @@ fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result
         state.effective_config.insert(name, value);
     }
     let partitions = topic.topic_partitions();
-    let (start_offsets, end_offsets) =
-        (cluster.start_offsets(&partitions)?, cluster.end_offsets(&partitions)?);
+    let start_offsets = cluster.start_offsets(&partitions)?;
+    let end_offsets = cluster.end_offsets(&partitions)?;
     let message_counts =
         end_offsets.iter().map(|(partition, end)| end - start_offsets.get(partition).unwrap_or(end));
     state.message_count = message_counts.map(|count| u64::try_from(count).unwrap_or_default()).sum();

@@ -56,8 +56,11 @@ pub(crate) fn retain_valid(
         let config = claim.config.iter().filter(|setting| topic.spec.config.contains_key(*setting));
         let claim =
             Claim { is_creator: claim.is_creator, config: config.cloned().collect(), id: topic.id.clone() };
-        (claim.is_creator || !claim.config.is_empty() || desired.contains_key(name))
-            .then(|| (name.clone(), claim))
+        if claim.is_creator || !claim.config.is_empty() || desired.contains_key(name) {
+            Some((name.clone(), claim))
+        } else {
+            None
+        }
     });
     valid_claims.collect()
 }
@@ -68,7 +71,8 @@ pub(crate) fn find_conflict(
     change: &TopicChange,
     other_claims: &BTreeMap<String, Claim>,
 ) -> Option<(String, String)> {
-    let (before, own_claim) = (change.before.as_ref()?, change.owned_before.clone().unwrap_or_default());
+    let before = change.before.as_ref()?;
+    let own_claim = change.owned_before.clone().unwrap_or_default();
     other_claims.iter().find_map(|(pipeline, other_claim)| {
         let Some(after) = &change.after else {
             return Some((pipeline.clone(), format!("pipeline {pipeline} uses it")));
@@ -78,8 +82,11 @@ pub(crate) fn find_conflict(
                 && (other_claim.config.contains(setting)
                     || other_claim.is_creator && !own_claim.config.contains(setting))
         };
-        let partition_conflict = (other_claim.is_creator && after.partitions != before.partitions)
-            .then(|| "partitions".to_owned());
+        let partition_conflict = if other_claim.is_creator && after.partitions != before.partitions {
+            Some("partitions".to_owned())
+        } else {
+            None
+        };
         let setting =
             partition_conflict.or_else(|| change.changed_settings().into_keys().find(is_foreign))?;
         Some((pipeline.clone(), format!("pipeline {pipeline} manages its {setting}")))

@@ -186,7 +186,10 @@ pub(crate) fn plan(
     }
     for (topic, claim) in &state.claims {
         let is_left_over = (claim.is_creator || !claim.config.is_empty()) && !desired.contains_key(topic);
-        let Some(current_topic) = state.topics.get(topic).filter(|_| is_left_over) else { continue };
+        if !is_left_over {
+            continue;
+        }
+        let Some(current_topic) = state.topics.get(topic) else { continue };
         plan.left_over_topics.push(topic.clone());
         if permissions.should_prune() && claim.is_creator {
             plan.prune(topic, current_topic, claim, permissions);
@@ -458,8 +461,8 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                 if restored_spec == current_topic.spec {
                     continue;
                 }
-                (inverse_change.before, inverse_change.after) =
-                    (Some(current_topic.spec.clone()), Some(restored_spec));
+                inverse_change.before = Some(current_topic.spec.clone());
+                inverse_change.after = Some(restored_spec);
             }
             (Some(_), None, None) => {}
         }
@@ -603,7 +606,8 @@ mod tests {
 
     #[test]
     fn undo_preserves_changes_made_by_others() {
-        let (old_spec, new_spec) = (spec(1, 1, &[("a", "1")]), spec(2, 1, &[("a", "2"), ("b", "3")]));
+        let old_spec = spec(1, 1, &[("a", "1")]);
+        let new_spec = spec(2, 1, &[("a", "2"), ("b", "3")]);
         let applied_change = TopicChange {
             topic: "V".to_owned(),
             before: Some(old_spec.clone()),

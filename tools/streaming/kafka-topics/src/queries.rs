@@ -34,9 +34,11 @@ pub(crate) fn compare(
     recorded: &Definitions,
     cluster: &Cluster,
 ) -> cli::Result<(Vec<Finding>, Definitions)> {
-    let (mut findings, mut desired) = (Vec::new(), definitions(pipeline));
+    let mut findings = Vec::new();
+    let mut desired = definitions(pipeline);
     for query in &pipeline.queries {
-        let (name, new) = (&query.name, definition(pipeline, query));
+        let name = &query.name;
+        let new = definition(pipeline, query);
         let Some(old) = recorded.get(name).filter(|old| **old != new) else { continue };
         if !was_written(cluster, &old.topic).context(format!("reading topic {}", old.topic))? {
             continue;

@@ -189,7 +189,9 @@ impl Reconciler {
             state.adopt(&desired_topics);
         }
         let plan = plan::plan(&desired_topics, &state, permissions);
-        plan.changes.iter().try_for_each(|change| out.emit(&change.to_record()))?;
+        for change in plan.changes.iter() {
+            out.emit(&change.to_record())?;
+        }
         report_refusals("planning", &plan.refusals, out)?;
         out.emit_findings(left_over_findings(&plan, permissions))?;
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
@@ -302,7 +304,8 @@ impl Reconciler {
             ledger = self.read_ledger()?;
         }
         if !plan.changes.is_empty() || unfinished_apply.is_some() {
-            let (writer, cluster_id) = (self.open_writer()?, self.admin.cluster_id());
+            let writer = self.open_writer()?;
+            let cluster_id = self.admin.cluster_id();
             let resumed_apply = unfinished_apply.filter(|last| last.is_for(cluster_id.as_deref()));
             let mut journal = ledger::merge_journal(resumed_apply, plan.changes.clone(), now_ms().into());
             journal.cluster_id = cluster_id;
@@ -407,7 +410,8 @@ impl Reconciler {
 
     /// Applies one change. A topic that is already created or deleted is not an error.
     fn apply_change(&self, change: &TopicChange) -> cli::Result<()> {
-        let (name, context) = (&change.topic, format!("changing topic {}", change.topic));
+        let name = &change.topic;
+        let context = format!("changing topic {}", change.topic);
         if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
             return Err(Error::unavailable(context, "deadline: --timeout reached"));
         }

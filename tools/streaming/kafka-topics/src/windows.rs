@@ -80,7 +80,8 @@ pub(crate) fn compare(
     cluster: &Cluster,
 ) -> cli::Result<(Vec<Finding>, Definitions)> {
     let current = definitions(pipeline);
-    let (mut findings, mut desired) = (Vec::new(), current.clone());
+    let mut findings = Vec::new();
+    let mut desired = current.clone();
     for step in &pipeline.windows {
         let new = &current[&step.name];
         for (name, old) in recorded {

@@ -71,7 +71,8 @@ impl<'a> AthenaClient<'a> {
             return Err(error);
         }
         let mut request = json!({"QueryExecutionId": query_id, "MaxResults": 1000});
-        let (mut row, mut column_types) = (Row::default(), None::<Vec<_>>);
+        let mut row = Row::default();
+        let mut column_types = None::<Vec<_>>;
         loop {
             let ResultPage { result_set, next_token } = self.call("GetQueryResults", &request)?;
             let mut rows = result_set
@@ -262,7 +263,7 @@ fn result_column(info: &ColumnInfo) -> Column {
 fn write_value(text: &str, column_type: &str, out: &mut String) -> CellKind {
     if column_type.starts_with("timestamp") {
         // The lake's timestamps are in UTC, but Athena omits the time zone.
-        let without_zone = text.strip_suffix(" UTC").unwrap_or(text);
+        let without_zone = text.trim_suffix(" UTC");
         return match time::parse_micros(&format!("{without_zone}Z")) {
             Some(micros) => {
                 time::write_rfc3339(micros, out);

@@ -197,8 +197,11 @@ pub(crate) fn print_data_sets(args: &DataSetArgs, stop: &Arc<StopSignal>, out: &
         .split(':')
         .nth(4)
         .filter(|part| part.len() == 12 && part.bytes().all(|b| b.is_ascii_digit()));
-    let account_id =
-        account_id.filter(|_| args.source.starts_with("arn:") && args.source.contains(":datasource/"));
+    let account_id = if args.source.starts_with("arn:") && args.source.contains(":datasource/") {
+        account_id
+    } else {
+        None
+    };
     let Some(account_id) = account_id else {
         return Err(Error::invalid("reading arguments", "--source is not a QuickSight data source")
             .hint("arn:aws:quicksight:REGION:ACCOUNT:datasource/ID"));

@@ -152,7 +152,9 @@ fn column_statistics(scan: &ScanFile, column: &TableColumn, metadata: &TableMeta
     // which a file from a Hive table does not store.
     if let Some(value) = scan.file.identity_value(column.id, metadata) {
         let value = to_scalar(value.clone());
-        let (min_value, max_value, null_count) = (value.clone(), value, Precision::Exact(0));
+        let min_value = value.clone();
+        let max_value = value;
+        let null_count = Precision::Exact(0);
         return ColumnStatistics { min_value, max_value, null_count, ..ColumnStatistics::new_unknown() };
     }
     let [min_value, max_value] = [&scan.file.lower_bounds, &scan.file.upper_bounds].map(|bounds| {

@@ -49,8 +49,10 @@ impl StringInterner {
         self.cache.resize(2 << CACHE_BITS, 0);
         ids.resize(column.len(), 0);
         // Misses are collected without a branch, so that the processor overlaps the lookups.
-        let (mut missed_rows, mut miss_count) = (vec![0; column.len()], 0);
-        let (cache, views) = (&self.cache[..1 << CACHE_BITS], &self.views[..]);
+        let mut missed_rows = vec![0; column.len()];
+        let mut miss_count = 0;
+        let cache = &self.cache[..1 << CACHE_BITS];
+        let views = &self.views[..];
         for (row, (id, view)) in ids.iter_mut().zip(column.views()).enumerate() {
             *id = cache[cache_slot(*view)] as usize;
             missed_rows[miss_count] = row;
@@ -80,7 +82,9 @@ impl StringInterner {
             && buffers.iter().zip(&self.buffers).all(|(new, old)| new.ptr_eq(old));
         if !is_same {
             self.buffers = buffers.to_vec();
-            self.buffer_dependent_ids.drain(..).for_each(|id| self.views[id] = NO_VIEW);
+            for id in self.buffer_dependent_ids.drain(..) {
+                self.views[id] = NO_VIEW;
+            }
         }
         is_same
     }
@@ -145,8 +149,8 @@ mod tests {
     #[test]
     fn distinguishes_null_empty_inline_and_long_strings() {
         let values = [Some(""), None, Some("twelve chars"), Some("twelve chars!"), Some("\0")];
-        let (mut interner, column) =
-            (StringInterner::default(), values.iter().chain(&values).copied().collect());
+        let mut interner = StringInterner::default();
+        let column = values.iter().chain(&values).copied().collect();
         for _ in 0..3 {
             assert_eq!(intern_column(&mut interner, &column), [0, 1, 2, 3, 4, 0, 1, 2, 3, 4]);
         }

@@ -218,7 +218,7 @@ const MAX_SQL_BYTES: u64 = 256 << 10;
 
 fn parse_parameter(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("a parameter is NAME=VALUE")?;
-    let name = name.strip_prefix('$').unwrap_or(name);
+    let name = name.trim_prefix('$');
     let is_valid = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     is_valid
         .then(|| (name.to_owned(), value.to_owned()))
@@ -263,7 +263,8 @@ fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut
     }
     let sources = sources::Sources::new(args.lake_args.open(&args.lake_args.location()?, stop)?, &query)?;
     let request = engine::QueryRequest { query, parameters, max_memory_bytes: args.max_memory.bytes };
-    let (mut row, mut is_first_batch) = (row::Row::default(), true);
+    let mut row = row::Row::default();
+    let mut is_first_batch = true;
     engine::run_query(request, sources, stop, |batch| {
         if std::mem::take(&mut is_first_batch) {
             writer.set_columns(row::columns(&batch.schema()))?;

@@ -289,8 +289,8 @@ mod tests {
             (30_000, 20, "SELECT k, count(*) FROM t GROUP BY ROLLUP (k) ORDER BY 1, 2", false),
             (30_000, 20, "SELECT k, median(v) FROM t GROUP BY k ORDER BY k", false),
         ] {
-            let (optimized_session, baseline_session) =
-                (session(rows, keys, state_with_rule()), session(rows, keys, SessionStateBuilder::new()));
+            let optimized_session = session(rows, keys, state_with_rule());
+            let baseline_session = session(rows, keys, SessionStateBuilder::new());
             assert_eq!(find_tally(&plan(&optimized_session, sql)).is_some(), is_replaced, "{sql}");
             assert_eq!(query_result(&optimized_session, sql), query_result(&baseline_session, sql), "{sql}");
         }

@@ -27,7 +27,10 @@ pub(crate) struct PartitionColumn {
 impl PartitionColumn {
     /// Returns `None` for a transform that lake-sink does not write.
     pub(crate) fn new(partition: &PartitionField) -> Option<Self> {
-        matches!(partition.transform, Transform::Identity | Transform::Day | Transform::Hour).then(|| Self {
+        if !matches!(partition.transform, Transform::Identity | Transform::Day | Transform::Hour) {
+            return None;
+        }
+        Some(Self {
             field: Arc::new(arrow_field(&partition.name, ColumnType::Text)),
             source_id: partition.source_id,
             transform: partition.transform.clone(),

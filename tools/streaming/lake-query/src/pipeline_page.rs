@@ -52,7 +52,8 @@ pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
         .collect::<Result<Vec<Value>, _>>()
         .invalid(format!("reading {}", args.health))?;
     let access = Access { aws: &args.aws, catalog: &args.catalog, spool_dir: std::env::temp_dir(), stop };
-    let (mut page, mut is_whole) = (health(&records)?, true);
+    let mut page = health(&records)?;
+    let mut is_whole = true;
     page.append(steps(&pipeline, &records)?);
     for chart in &settings.charts {
         page.append(match draw(&pipeline, chart, &access) {

@@ -169,7 +169,9 @@ mod tests {
     #[test]
     fn quotes_csv_fields_only_where_necessary() {
         let mut line = String::new();
-        ["a", "", "b,c", "say \"hi\"", "two\nlines"].iter().for_each(|text| push_csv_field(text, &mut line));
+        for text in ["a", "", "b,c", "say \"hi\"", "two\nlines"].iter() {
+            push_csv_field(text, &mut line);
+        }
         end_csv_line(&mut line);
         assert_eq!(line, "a,\"\",\"b,c\",\"say \"\"hi\"\"\",\"two\nlines\"\n");
     }

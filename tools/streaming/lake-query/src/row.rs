@@ -61,7 +61,8 @@ impl Row {
 /// Appends a number to duplicate column names, because a JSON parser would keep only one of the columns.
 pub(crate) fn deduplicate_names(mut columns: Vec<Column>) -> Vec<Column> {
     for index in 1..columns.len() {
-        let (base_name, mut suffix) = (columns[index].name.clone(), 2);
+        let base_name = columns[index].name.clone();
+        let mut suffix = 2;
         while columns
             .iter()
             .enumerate()

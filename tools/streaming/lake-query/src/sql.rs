@@ -222,8 +222,8 @@ fn is_alias(tokens: &[Token], index: usize) -> bool {
 fn is_sql_syntax(tokens: &[Token], index: usize, word: &str) -> bool {
     let word = word.to_uppercase();
     let is_significant = |token: &&Token| !matches!(token, Token::Whitespace(_));
-    let (token_before, token_after) =
-        (previous_token(tokens, index), tokens[index + 1..].iter().find(is_significant));
+    let token_before = previous_token(tokens, index);
+    let token_after = tokens[index + 1..].iter().find(is_significant);
     // Type names appear in DATE '2026-01-31', day::date and CAST(day AS date).
     let is_type = matches!(token_after, Some(Token::SingleQuotedString(_)))
         || token_before == Some(&Token::DoubleColon)

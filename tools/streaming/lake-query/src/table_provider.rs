@@ -108,9 +108,9 @@ impl TopicTable {
             let matches = matches.into_array(partition_values.num_rows())?;
             let matches = matches.as_any().downcast_ref::<BooleanArray>();
             let matches = matches.ok_or_else(|| exec_datafusion_err!("not a condition: {filter}"))?;
-            is_file_selected.iter_mut().enumerate().for_each(|(index, is_selected)| {
+            for (index, is_selected) in is_file_selected.iter_mut().enumerate() {
                 *is_selected &= matches.is_valid(index) && matches.value(index);
-            });
+            }
         }
         let file = |(index, file): (usize, &lake::DataFile)| {
             let mut partitioned_file = PartitionedFile::new(String::new(), file.bytes);

@@ -115,7 +115,8 @@ impl<'a> Tables<'a> {
     fn load(&self, topic: &str) -> cli::Result<Option<(Table, Option<CopyState>)>> {
         let Some(mut table) = self.catalog.topic_table(topic).context(CONTEXT)? else { return Ok(None) };
         table.complete_rollback(self.job.roll.size.bytes).context(CONTEXT)?;
-        let (mut offsets, lost) = (table.offsets().context(CONTEXT)?, table.lost_offsets().context(CONTEXT)?);
+        let mut offsets = table.offsets().context(CONTEXT)?;
+        let lost = table.lost_offsets().context(CONTEXT)?;
         let own = offsets.remove(&self.input);
         // The first snapshot replaces the rows of a Parquet lake.
         if own.is_none()

@@ -80,7 +80,8 @@ impl MessageDecoder {
         };
         match decoder.decode(raw.key, raw.value) {
             Ok(Decoded { key, value }) => {
-                (self.key, self.value) = (key.map(<[u8]>::to_vec), value.map(<[u8]>::to_vec));
+                self.key = key.map(<[u8]>::to_vec);
+                self.value = value.map(<[u8]>::to_vec);
             }
             Err(DecodeError::Message(reason)) => return Ok((raw, Some(reason))),
             Err(error) => return Err(error).context(format!("decoding a message of {topic}")),
@@ -145,7 +146,8 @@ impl MessageDecoder {
         number: u64,
         expected_fields: &mut FieldNameChecker,
     ) -> cli::Result<()> {
-        let (topic, raw) = (message.topic(), Decoded { key: message.key(), value: message.value() });
+        let topic = message.topic();
+        let raw = Decoded { key: message.key(), value: message.value() };
         self.read_columns(loader.run(), topic, message.headers());
         let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
         let identity = fingerprint(message);

@@ -86,7 +86,7 @@ fn load_rows(
 ) -> cli::Result<()> {
     let job = loader.run().job;
     let topic = job.topic.as_deref();
-    let mut decoder = topic.is_none().then(|| MessageDecoder::new(job, args, stop)).transpose()?;
+    let mut decoder = if topic.is_none() { Some(MessageDecoder::new(job, args, stop)?) } else { None };
     let mut has_read_input = false;
     let mut lines = LineReader::new(rows.read_ahead(), MAX_LINE_BYTES)
         .with_name_checker(job.expected_fields(args.messages));
@@ -208,7 +208,8 @@ fn load_message(
     else {
         return Err(Error::invalid(context(), "a message without topic, partition or offset"));
     };
-    let (partition, offset) = (partition.to_string(), u64::try_from(offset).unwrap_or_default());
+    let partition = partition.to_string();
+    let offset = u64::try_from(offset).unwrap_or_default();
     let value = message.value.as_deref();
     let fingerprint = MessageFingerprint::new(offset, message.time_ms, message.key.as_deref(), value);
     let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };

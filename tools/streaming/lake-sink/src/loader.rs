@@ -93,8 +93,12 @@ impl<'a> RunState<'a> {
     /// Adds the column types that a topic's source declares, for columns that are new or must change.
     pub(crate) fn declare_columns(&mut self, topic: &str, source: &SourceColumns) {
         let types = self.source_types.entry(topic.to_owned()).or_default();
-        source.columns.iter().for_each(|(column, type_name)| types.declare(column, type_name));
-        source.logical_types.iter().for_each(|(column, declared)| types.declare_logical(column, declared));
+        for (column, type_name) in source.columns.iter() {
+            types.declare(column, type_name);
+        }
+        for (column, declared) in source.logical_types.iter() {
+            types.declare_logical(column, declared);
+        }
         types.adapt_to(&self.job.partition_dirs);
         if !source.key.is_empty() {
             self.source_key.clone_from(&source.key);
@@ -164,7 +168,7 @@ impl<'a> RunState<'a> {
 
         let origin_bytes = unconverted.map_or_else(|| row.origin.bytes(), |row| row.text.into());
         let reject = Reject {
-            rule: error.field.is_some().then(|| "column".to_owned()),
+            rule: if error.field.is_some() { Some("column".to_owned()) } else { None },
             field: error.field,
             error: error.reason,
             ..Reject::new(row.number, &origin_bytes, bytes.max(origin_bytes.len() as u64))

@@ -29,5 +29,8 @@ pub(crate) fn check(name: &str, table: &Table, has_only_snapshots: bool) -> cli:
         // An earlier release has also marked the copies of snapshots in this way.
         (!has_only_snapshots, FIX)
     };
-    Ok(is_incomplete.then(|| INCOMPLETE.fix(fix).finding(name, Status::Fail)))
+    if !is_incomplete {
+        return Ok(None);
+    }
+    Ok(Some(INCOMPLETE.fix(fix).finding(name, Status::Fail)))
 }

@@ -26,9 +26,10 @@ pub(crate) fn run(
         &args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop.is_requested());
     let results = pipeline.copied_results(sink);
     job.topics.retain(|topic| !results.contains(&topic));
-    let (is_bounded, is_alone) = (args.until.is_some(), job.topics.is_empty());
+    let is_bounded = args.until.is_some();
+    let is_alone = job.topics.is_empty();
     let follow_results = || {
-        let observer = &Console { metrics: is_alone.then_some(&args.metrics) };
+        let observer = &Console { metrics: if is_alone { Some(&args.metrics) } else { None } };
         // The owner is the pipeline, so that a step keeps its tables under a new name.
         let mut tables = Tables::open(&job, access, format!("results.{}", pipeline.name))?;
         ResultFollower { pipeline, sink, table: None, connection, is_bounded, stop: access.stop, observer }

@@ -165,7 +165,7 @@ struct TopicReader<'a> {
 impl TopicReader<'_> {
     /// Returns the group that assigns the partitions.
     fn joined_group(&self) -> Option<&str> {
-        self.args.group.as_deref().filter(|_| self.args.until.is_none())
+        if self.args.until.is_none() { self.args.group.as_deref() } else { None }
     }
 
     fn connect(&self, loader: &mut Loader) -> cli::Result<(Consumer, Assignment)> {
@@ -305,8 +305,11 @@ impl Session<'_> {
                     let reason = format!(
                         "{partition}: the first messages of the last snapshot were deleted before they were read"
                     );
-                    let failure =
-                        (!loader.run().job.accepts_gaps).then(|| self.reader.gap_error(&reason, true));
+                    let failure = if loader.run().job.accepts_gaps {
+                        None
+                    } else {
+                        Some(self.reader.gap_error(&reason, true))
+                    };
                     snapshots.require_snapshot(partition.partition, offset, failure);
                     return Ok(());
                 }

@@ -34,7 +34,7 @@ pub(crate) fn translate_rules(source: &pipeline::Source) -> Result<Vec<Vec<LineO
         return Err(format!("{}: a row that an earlier rule rejects would keep these columns", rule.name()));
     }
 
-    let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
+    let mut columns = if source.columns.is_empty() { None } else { Some(source.columns.clone()) };
     let translate = |rule: &Rule| {
         translate_rule(rule, &mut columns).map_err(|reason| format!("{}: {reason}", rule.name()))
     };
@@ -43,7 +43,7 @@ pub(crate) fn translate_rules(source: &pipeline::Source) -> Result<Vec<Vec<LineO
 
 /// Returns the names in `drop` and `discard` that `columns` does not confirm. Their regexes may match nothing.
 pub(crate) fn unconfirmed_names(source: &pipeline::Source) -> Vec<String> {
-    let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
+    let mut columns = if source.columns.is_empty() { None } else { Some(source.columns.clone()) };
     let mut unconfirmed = Vec::new();
     for rule in &source.clean {
         let names = rule.fields().into_iter().map(|path| path.top_level_name().to_owned());
@@ -62,7 +62,9 @@ fn is_hiding(rule: &Rule) -> bool {
 /// Translates a rule into operations, or fails if NiFi has no exact equivalent. `columns` holds the row's
 /// current columns, if they are known, and is updated.
 fn translate_rule(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<LineOperation>, String> {
-    if let Some(columns) = columns.as_ref().filter(|_| is_hiding(rule)) {
+    if let Some(columns) = columns.as_ref()
+        && is_hiding(rule)
+    {
         let is_other_case = |path: &&FieldPath| {
             let mut names =
                 columns.iter().filter(|column| column.eq_ignore_ascii_case(path.top_level_name()));
@@ -188,7 +190,8 @@ fn rename_columns(
     let columns = columns.as_mut().ok_or("the new name may be taken: list the source's `columns`")?;
     let mut operations = Vec::new();
     for (old_path, new_path) in names {
-        let (old_name, new_name) = (top_level_name(old_path)?, top_level_name(new_path)?);
+        let old_name = top_level_name(old_path)?;
+        let new_name = top_level_name(new_path)?;
         if columns.iter().any(|column| column == new_name) {
             return Err(format!("`{new_name}` already exists when `{old_name}` is renamed to it"));
         }
@@ -209,8 +212,11 @@ mod tests {
     use super::*;
 
     fn translate(rule: &str, columns: &[&str]) -> Result<Vec<LineOperation>, String> {
-        let mut columns =
-            (!columns.is_empty()).then(|| columns.iter().map(|&column| column.to_owned()).collect());
+        let mut columns = if columns.is_empty() {
+            None
+        } else {
+            Some(columns.iter().map(|&column| column.to_owned()).collect())
+        };
         translate_rule(&pipeline::clean::parse(rule).unwrap()[0], &mut columns)
     }
 

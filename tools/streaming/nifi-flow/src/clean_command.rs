@@ -22,8 +22,11 @@ impl CleanCommand {
         if let Some(program) = &options.record_clean {
             let argv = [program, "--pipeline", &options.document_path(pipeline), "--step", &source.name]
                 .map(str::to_owned);
-            return (!source.clean.is_empty() || schema.is_some())
-                .then(|| Self { argv: argv.into(), environment: Vec::new() });
+            return if !source.clean.is_empty() || schema.is_some() {
+                Some(Self { argv: argv.into(), environment: Vec::new() })
+            } else {
+                None
+            };
         }
         let reason =
             translate_rules(source).err().or(schema.as_ref().map(|_| "its topic has a schema".to_owned()));

@@ -50,7 +50,9 @@ pub(crate) fn wait_until_drained(
     group_id: &str,
     last_bulletin_id: Option<i64>,
 ) -> nifi::Result<()> {
-    let (mut idle_polls, mut last_queued, mut changed_at) = (0, Vec::new(), Instant::now());
+    let mut idle_polls = 0;
+    let mut last_queued = Vec::new();
+    let mut changed_at = Instant::now();
     api.wait_until("rows are still on their way", || {
         let mut queues = api.queues(group_id)?;
         queues.retain(|queue| !is_failure_queue(queue) && queue.flow_files_queued > 0);
@@ -59,7 +61,8 @@ pub(crate) fn wait_until_drained(
         };
         let queued: Vec<_> = queues.iter().map(describe).collect();
         if queued != last_queued {
-            (last_queued, changed_at) = (queued, Instant::now());
+            last_queued = queued;
+            changed_at = Instant::now();
         } else if changed_at.elapsed() > STALL_TIMEOUT
             && last_bulletin_id.is_some()
             && api.bulletins(group_id, last_bulletin_id)?.iter().any(|bulletin| bulletin["level"] == "ERROR")

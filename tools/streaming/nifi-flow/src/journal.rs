@@ -175,8 +175,8 @@ impl Journal {
     /// Returns the apply that produced the live state; `None` if the flow was changed by other means since.
     /// Fails if there is nothing to undo.
     pub(crate) fn last_apply(&self, live: &LiveState) -> cli::Result<Option<JournalEntry>> {
-        let (pending_entry, completed_entry) =
-            (read_entry(&self.pending_path)?, read_entry(&self.completed_path)?);
+        let pending_entry = read_entry(&self.pending_path)?;
+        let completed_entry = read_entry(&self.completed_path)?;
         let has_changed_nothing =
             |entry: &JournalEntry| live.matches_flow(entry.before.as_ref()) && entry.reverts(live).is_empty();
         if completed_entry.is_none() && pending_entry.as_ref().is_none_or(has_changed_nothing) {

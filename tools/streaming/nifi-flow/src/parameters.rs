@@ -163,7 +163,9 @@ fn local_values(
                     .zip(address),
             );
         }
-        if let Some(secret) = database.password.as_ref().filter(|_| is_needed(&password_parameter)) {
+        if let Some(secret) = &database.password
+            && is_needed(&password_parameter)
+        {
             values_by_name.insert(password_parameter, cli::read_secret(secret)?);
         }
     }
@@ -176,13 +178,17 @@ fn local_values(
         }
     }
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());
-    if let Some(secret) = security.filter(|_| is_needed("kafka.security.protocol")) {
+    if let Some(secret) = security
+        && is_needed("kafka.security.protocol")
+    {
         let to_error = |reason| Error::invalid(format!("reading the settings {secret}"), reason);
         values_by_name
             .extend(connection::parse_kafka_security(&cli::read_secret(secret)?).map_err(to_error)?);
     }
     let login = pipeline.kafka.as_ref().and_then(|kafka| kafka.login.as_ref());
-    if let Some(login) = login.filter(|_| is_needed("kafka.security.protocol")) {
+    if let Some(login) = login
+        && is_needed("kafka.security.protocol")
+    {
         let settings =
             login.settings().filter(|(name, _)| connection::KAFKA_SECURITY_SETTINGS.contains(name));
         values_by_name.extend(settings.map(|(name, value)| (format!("kafka.{name}"), value.to_owned())));

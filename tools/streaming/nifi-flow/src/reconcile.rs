@@ -164,10 +164,8 @@ impl<'a> Reconciler<'a> {
             );
         }
 
-        let (rendered_parameters, flow_json) = (
-            parameters::rendered_parameters(&self.desired_flow, &self.pipeline),
-            flow["flowContents"].to_string(),
-        );
+        let rendered_parameters = parameters::rendered_parameters(&self.desired_flow, &self.pipeline);
+        let flow_json = flow["flowContents"].to_string();
         for (parameter, live_parameter) in
             context.parameters.iter().filter(|(_, live_parameter)| parameters::is_rendered(live_parameter))
         {
@@ -216,10 +214,8 @@ impl<'a> Reconciler<'a> {
     fn parameter_change(&self, updates: &Updates) -> Option<Change> {
         let mut display_values = [FlowSettings::new(), FlowSettings::new()];
         for (name, update) in updates {
-            let (before, after) = (
-                parameters::display_value(update.before.as_ref()),
-                parameters::display_value(update.after.as_ref()),
-            );
+            let before = parameters::display_value(update.before.as_ref());
+            let after = parameters::display_value(update.after.as_ref());
             // A renewed secret looks the same before and after.
             display_values[0].extend(
                 before.filter(|before| Some(before) != after.as_ref()).map(|text| (name.clone(), text)),
@@ -239,14 +235,17 @@ impl<'a> Reconciler<'a> {
             return Ok(Answer::No);
         }
         let changes = self.changes(&plan);
-        changes.iter().try_for_each(|change| out.emit(change))?;
+        for change in &changes {
+            out.emit(change)?;
+        }
         Ok(Answer::from(changes.is_empty()))
     }
 
     pub(crate) fn diff(&self, out: &mut Out) -> cli::Result {
-        let (plan, live_state) = (self.build_plan(SecretSelection::None)?, self.live_state());
-        let (mut desired_settings, mut live_settings) =
-            (live_state.settings_of(Some(&plan.flow)), live_state.settings);
+        let plan = self.build_plan(SecretSelection::None)?;
+        let live_state = self.live_state();
+        let mut desired_settings = live_state.settings_of(Some(&plan.flow));
+        let mut live_settings = live_state.settings;
         for (name, update) in &plan.parameters {
             let to_setting = |parameter: Option<&Value>| {
                 parameters::display_value(parameter).map(|text| (format!("parameters.{name}"), text))
@@ -261,7 +260,8 @@ impl<'a> Reconciler<'a> {
             out.emit_findings(plan.findings.iter().filter(|finding| finding.is_failing()))? == Answer::Yes;
         for path in paths.into_iter().filter(|path| desired_settings.get(*path) != live_settings.get(*path)) {
             is_equal = false;
-            let (before, after) = (desired_settings.get(path).cloned(), live_settings.get(path).cloned());
+            let before = desired_settings.get(path).cloned();
+            let after = live_settings.get(path).cloned();
             out.emit(&Difference { path: path.clone(), before, after })?;
         }
         Ok(Answer::from(is_equal))
@@ -296,9 +296,12 @@ impl<'a> Reconciler<'a> {
             let desired_flow = self.desired_flow.clone();
             self.converge(&desired_flow, &plan.parameters)?;
         }
-        (entry.after, entry.pending_flow) = (self.live_state().settings, None);
+        entry.after = self.live_state().settings;
+        entry.pending_flow = None;
         journal.finish(&entry)?;
-        changes.iter().try_for_each(|change| out.emit(change))?;
+        for change in &changes {
+            out.emit(change)?;
+        }
         let remaining_changes = self.changes(&self.build_plan(SecretSelection::Missing)?);
         out.emit_findings(
             remaining_changes.iter().map(|change| INEFFECTIVE_CHANGE_RULE.pass_if(&change.target, false)),
@@ -337,7 +340,10 @@ impl<'a> Reconciler<'a> {
         let requests: Vec<_> = selected_updates
             .map(|(name, update)| parameters::update_request(name, update.after.as_ref()))
             .collect();
-        let Some(context) = self.parameter_context.as_ref().filter(|_| !requests.is_empty()) else {
+        if requests.is_empty() {
+            return Ok(());
+        }
+        let Some(context) = self.parameter_context.as_ref() else {
             return Ok(());
         };
         self.api
@@ -409,10 +415,9 @@ impl<'a> Reconciler<'a> {
             &format_settings(&settings_before),
             &format_settings(&live_state.settings),
         );
-        flow_change
-            .into_iter()
-            .chain(self.parameter_change(&reverts))
-            .try_for_each(|change| out.emit(&change))?;
+        for change in flow_change.into_iter().chain(self.parameter_change(&reverts)) {
+            out.emit(&change)?;
+        }
         let restored_flow = entry
             .before
             .as_ref()
@@ -458,8 +463,9 @@ fn change_record(target: String, old: &str, new: &str) -> Option<Change> {
         (_, "") => Action::Delete,
         _ => Action::Update,
     };
-    let sha256 = |text: &str| (!text.is_empty()).then(|| files::sha256_hex(text.as_bytes()));
+    let sha256 = |text: &str| if text.is_empty() { None } else { Some(files::sha256_hex(text.as_bytes())) };
     let diff = similar::TextDiff::from_lines(old, new).unified_diff().context_radius(0).to_string();
-    let (before_sha256, after_sha256) = (sha256(old), sha256(new));
+    let before_sha256 = sha256(old);
+    let after_sha256 = sha256(new);
     Some(Change { target, path: None, action, before_sha256, after_sha256, diff: Some(diff) })
 }

@@ -88,13 +88,17 @@ fn read_tables(
     })?;
     let (sources, downstream_processors): (Vec<_>, Vec<_>) =
         processors.iter().partition(|processor| is_reader(processor));
-    downstream_processors.into_iter().try_for_each(|processor| api.set_run_status(processor, "RUNNING"))?;
+    for processor in downstream_processors {
+        api.set_run_status(processor, "RUNNING")?;
+    }
 
     // NiFi silently skips a reader whose queue is full, which that of an earlier run may be.
     if api.queues(group_id)?.iter().any(|queue| queue.flow_files_queued > 0) {
         wait_until_drained(api, group_id, Some(last_bulletin_id))?;
     }
-    sources.into_iter().try_for_each(|processor| api.set_run_status(processor, "RUN_ONCE"))?;
+    for processor in sources {
+        api.set_run_status(processor, "RUN_ONCE")?;
+    }
     api.wait_until("tables are still being read", || {
         let statuses = api.processor_statuses(group_id)?;
         let is_done = |processor: &ProcessorEntity| processor.has_state("STOPPED") && !is_busy(processor);
@@ -119,7 +123,8 @@ mod tests {
         let mut active_threads = 1;
         for stream in listener.incoming() {
             let mut stream = BufReader::new(stream.unwrap());
-            let (mut line, mut content_length) = (String::new(), 0);
+            let mut line = String::new();
+            let mut content_length = 0;
             while stream.read_line(&mut line).unwrap() > 2 {
                 if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
                     content_length = value.trim().parse().unwrap();

@@ -256,9 +256,11 @@ impl<'a> StoreTarget<'a> {
 
     /// Writes items and waits for their confirmation. Returns false if another writer was faster.
     fn put(&mut self, items: Vec<Item>) -> cli::Result<bool> {
-        let (mut items, mut outcomes) = (items.into_iter().peekable(), PutOutcomes::default());
+        let mut items = items.into_iter().peekable();
+        let mut outcomes = PutOutcomes::default();
         while items.peek().is_some() {
-            let (mut batch, mut bytes) = (Vec::new(), 0);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
             while let Some(item) = items.next_if(|_| !self.store.is_batch_full(batch.len(), bytes)) {
                 bytes += item.row.as_ref().map_or(0, |row| row.len());
                 batch.push(item);
@@ -394,7 +396,8 @@ impl Target for StoreTarget<'_> {
 
     fn write(&mut self, writes: Vec<Write<RowKey>>, state: &State) -> cli::Result<bool> {
         self.write_state(state)?;
-        let (mut first_items, mut moved_items) = (Vec::new(), Vec::new());
+        let mut first_items = Vec::new();
+        let mut moved_items = Vec::new();
         for Write { key, version, mut row, is_moved, line } in writes {
             if let Some(found) = self.found.get(&key)
                 && self.version(found)?.is_none()
@@ -407,7 +410,8 @@ impl Target for StoreTarget<'_> {
                 let base_row = self.found.get(&base_key).and_then(|found| found.row.as_deref());
                 row.json = copy_columns(&row.json, base_row.unwrap_or_default(), &columns).into();
             }
-            let (next_version, row) = (self.next_version(&key), row.as_ref().map(|row| &*row.json));
+            let next_version = self.next_version(&key);
+            let row = row.as_ref().map(|row| &*row.json);
             let item =
                 Item::from_change(key, next_version, self.position(&version, Some(&line)), row, Some(&line));
             if is_moved { &mut moved_items } else { &mut first_items }.push(item);

@@ -33,7 +33,10 @@ impl SinkConfig {
             matches!(sink, Sink::Nosql(other)
                 if other.name != step.name && other.store == step.store && other.url == step.url && other.table == step.table)
         };
-        graph.has_marks(topic).then(|| MarkedTopic {
+        if !graph.has_marks(topic) {
+            return None;
+        }
+        Some(MarkedTopic {
             name: topic.clone(),
             has_unique_keys: graph.storage(topic) != Storage::Append,
             shares_table: pipeline.sinks.iter().any(has_same_table),

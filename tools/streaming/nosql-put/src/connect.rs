@@ -29,10 +29,12 @@ pub(crate) fn open_redis(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal
         // The options replace the URL's trust, or its client certificate, as a whole.
         let mut tls: TlsArgs = args.aws.tls.clone();
         if !tls.has_trust() {
-            (tls.ca_file, tls.insecure) = (in_url.ca_file, in_url.is_insecure);
+            tls.ca_file = in_url.ca_file;
+            tls.insecure = in_url.is_insecure;
         }
         if tls.cert_file.is_none() {
-            (tls.cert_file, tls.key_file) = (in_url.cert_file, in_url.key_file);
+            tls.cert_file = in_url.cert_file;
+            tls.key_file = in_url.key_file;
         }
         let client_config = connection::tls::client_config(&tls.trust()?, tls.identity()?.as_ref());
         tls_config = Some(Arc::new(client_config.context("setting up TLS")?));

@@ -114,7 +114,8 @@ impl Dynamo {
         let service = Service::new(DYNAMODB, Options { endpoint, ..options })
             .map_err(|reason| Error::invalid(&context, reason))?;
         let backoff = Backoff::new(stop).with_max_retries(max_attempts);
-        let (table, partition_key) = (config.table.clone(), KeyAttribute::default());
+        let table = config.table.clone();
+        let partition_key = KeyAttribute::default();
         let mut dynamo = Self {
             context,
             service,
@@ -264,7 +265,8 @@ impl Dynamo {
     /// Puts items concurrently until one fails or must be retried. Items that were not attempted get `None`.
     fn put_concurrently(&self, items: &[Item]) -> Vec<Option<PutOutcome>> {
         let outcomes: Vec<_> = items.iter().map(|_| Mutex::new(None)).collect();
-        let (next_index, should_stop) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let next_index = AtomicUsize::new(0);
+        let should_stop = AtomicBool::new(false);
         std::thread::scope(|scope| {
             for _ in 0..self.concurrency.min(items.len()) {
                 scope.spawn(|| {
@@ -317,7 +319,9 @@ impl Dynamo {
         while !pending_items.is_empty() {
             self.backoff.check_stop(&self.context)?;
             let put_outcomes = self.put_concurrently(&pending_items);
-            let (mut retry_items, mut transient_error, mut fatal_error) = (Vec::new(), None, None);
+            let mut retry_items = Vec::new();
+            let mut transient_error = None;
+            let mut fatal_error = None;
             let pending_count = pending_items.len();
             for (item, outcome) in pending_items.into_iter().zip(put_outcomes) {
                 match outcome {

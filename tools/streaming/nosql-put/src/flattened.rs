@@ -57,7 +57,7 @@ pub(crate) fn versioned_item(
         Err(error) => return Ok(Err(error)),
     };
     let stored = store.fetch(&[item.key()], true)?.pop().flatten().unwrap_or_default();
-    let stored_row = stored.row.filter(|_| !stored.is_deleted);
+    let stored_row = if stored.is_deleted { None } else { stored.row };
     match (change.after, stored_row) {
         // A delete repeats the last version of its row, if that is a column.
         (None, stored_row) => {

@@ -130,7 +130,9 @@ impl ItemParser {
     /// Fails if a path is invalid.
     pub(crate) fn new(pk: &str, sk: Option<&str>, version: Option<&str>) -> Result<Self, ndjson::PathError> {
         let mut plain_fields = PlainRowGuard::default();
-        [Some(pk), sk, version].into_iter().flatten().try_for_each(|path| plain_fields.add_path(path))?;
+        for path in [Some(pk), sk, version].into_iter().flatten() {
+            plain_fields.add_path(path)?;
+        }
         let mut field_selector = FieldSelector::new();
         let mut register = |path: &str| Ok((path.to_owned(), field_selector.select(path)?));
         let pk = register(pk)?;

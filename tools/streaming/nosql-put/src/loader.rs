@@ -244,7 +244,8 @@ impl<'a> Loader<'a> {
     }
 
     pub(crate) fn into_counts(mut self) -> Counts {
-        let (changes, outcomes) = (self.merger.counts(0), &mut self.counts.outcomes);
+        let changes = self.merger.counts(0);
+        let outcomes = &mut self.counts.outcomes;
         outcomes.written += (changes.inserted + changes.updated).saturating_sub(self.refused_changes);
         outcomes.deleted += changes.deleted;
         outcomes.unchanged += changes.unchanged;
@@ -371,10 +372,11 @@ impl<'a> Loader<'a> {
                 Decoded::Item(versioned_item(change, line, &self.parser, self.store)?)
             }
             Event::Tombstone { key } if !self.follows_changes()? && !starts_changes(&self.parser) => {
-                let item = self
-                    .parser
-                    .parse_deletion(line.number, line.bytes, &key)
-                    .filter(|_| self.has_message_input);
+                let item = if self.has_message_input {
+                    self.parser.parse_deletion(line.number, line.bytes, &key)
+                } else {
+                    None
+                };
                 item.map_or(Decoded::Plain, Decoded::Item)
             }
             event => {
@@ -400,7 +402,8 @@ impl<'a> Loader<'a> {
             _ => false,
         };
         if !std::mem::replace(&mut self.is_batch_checked, true)
-            && let Some(batch) = self.source.batch.clone().filter(|_| !starts_anew)
+            && !starts_anew
+            && let Some(batch) = self.source.batch.clone()
         {
             self.with_target(|target, _, _| target.check_batch(&batch))?;
         }
@@ -436,7 +439,8 @@ impl<'a> Loader<'a> {
             return Ok(Ok(()));
         }
         let mut parse_keys = || {
-            let (before, after) = (change.before.as_deref(), change.after.as_deref());
+            let before = change.before.as_deref();
+            let after = change.after.as_deref();
             let key = self.parser.parse_change_key([after, before])?;
             let old_key = self.parser.parse_change_key([before, after])?;
             let row = changes::validate(&key, after, &self.parser, self.store, &mut self.quoter)?;
@@ -604,8 +608,11 @@ impl<'a> Loader<'a> {
 
     /// Rejects the items that the store found invalid.
     fn drain_rejected(&mut self) -> cli::Result<()> {
-        let mut rejected = std::mem::take(&mut self.counts.outcomes.rejected).into_iter();
-        rejected.try_for_each(|(item, error)| self.rejects.reject_item(&item, error))
+        let rejected = std::mem::take(&mut self.counts.outcomes.rejected).into_iter();
+        for (item, error) in rejected {
+            self.rejects.reject_item(&item, error)?;
+        }
+        Ok(())
     }
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
@@ -672,7 +679,8 @@ mod tests {
         );
         let row = format!(r#"{{"id":1,"v":1,"x":"{}"}}"#, "x".repeat(1 << 20));
         for number in 1..=9 {
-            let (bytes, length_bytes) = (row.as_bytes(), row.len() as u64);
+            let bytes = row.as_bytes();
+            let length_bytes = row.len() as u64;
             loader.process_line(&Line { bytes, number, offset: 0, length_bytes }).unwrap();
         }
         assert_eq!(store.0, [4, 4]);

@@ -168,7 +168,8 @@ impl Mongo {
     }
 
     fn write_command(&self, kind: WriteCommand, items: &[EncodedItem]) -> RawDocumentBuf {
-        let (collection, concern) = (self.collection.as_str(), self.write_concern.clone());
+        let collection = self.collection.as_str();
+        let concern = self.write_concern.clone();
         let encodings = items.iter().map(|encoded| &encoded.encoding);
         match kind {
             WriteCommand::Insert => {
@@ -235,7 +236,9 @@ impl Mongo {
         items: Vec<EncodedItem>,
         outcomes: &mut PutOutcomes,
     ) -> cli::Result<Vec<EncodedItem>> {
-        let (item_count, mut remaining_items, mut transient_failures) = (items.len(), Vec::new(), Vec::new());
+        let item_count = items.len();
+        let mut remaining_items = Vec::new();
+        let mut transient_failures = Vec::new();
         for batch in self.bulk_write(WriteCommand::Insert, items, outcomes)? {
             for (encoded, error) in batch.items {
                 match error {
@@ -261,7 +264,9 @@ impl Mongo {
         outcomes: &mut PutOutcomes,
     ) -> cli::Result<Vec<EncodedItem>> {
         let versions = self.fetch_versions(&items)?;
-        let (mut retry_items, mut newer_items, mut equal_items) = (Vec::new(), Vec::new(), Vec::new());
+        let mut retry_items = Vec::new();
+        let mut newer_items = Vec::new();
+        let mut equal_items = Vec::new();
         for encoded in items {
             match versions.get(encoded.encoding.id.as_bytes()) {
                 None => retry_items.push(encoded),
@@ -323,7 +328,8 @@ impl Mongo {
     /// Writes items with distinct keys, in as many commands as their size needs.
     fn put_with_retries(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
         self.batch_count += 1;
-        let (mut pending_items, mut pending_bytes) = (Vec::new(), 0);
+        let mut pending_items = Vec::new();
+        let mut pending_bytes = 0;
         for item in items {
             match layout::encode(&item, self.is_keyed_by_id) {
                 Err(error) => outcomes.rejected.push((item, error)),
@@ -413,8 +419,10 @@ fn update_statement(encoding: &Encoding) -> RawDocumentBuf {
 
 fn to_cli_error(context: &str, error: &::mongo::Error) -> Error {
     let reason = format!("{}: {error}", error.code());
+    if error.kind() == FaultKind::Unavailable {
+        return Error::unavailable(context, reason);
+    }
     match error {
-        _ if error.kind() == FaultKind::Unavailable => Error::unavailable(context, reason),
         ::mongo::Error::Auth(_) => Error::invalid(context, reason)
             .hint("--password file:PATH or env:NAME; ?authSource= names the database that knows the user"),
         _ => Error::invalid(context, reason),

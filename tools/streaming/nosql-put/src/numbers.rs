@@ -16,7 +16,7 @@ impl NumberQuoter {
     /// Validates an item. If the store refuses only numbers of its row, they are turned into text.
     pub(crate) fn validate(&mut self, store: &dyn Store, item: &mut Item) -> Result<(), RowError> {
         let Err(error) = store.validate(item) else { return Ok(()) };
-        let row = item.row.as_deref().filter(|_| error.rule == Some("number"));
+        let row = if error.rule == Some("number") { item.row.as_deref() } else { None };
         let Some(row) = row.and_then(|row| str::from_utf8(row).ok()) else { return Err(error) };
         let fits = |number: &str| {
             let key = RowKey { pk: Key::State, sk: item.sk.as_ref().map(|_| Key::State) };
@@ -39,7 +39,8 @@ fn quote_numbers(mut json: &str, fits: impl Fn(&str) -> bool) -> String {
         out.push_str(&json[..start]);
         json = &json[start..];
         // The opening quote does not end the string.
-        let (is_string, mut is_escaped) = (json.starts_with('"'), true);
+        let is_string = json.starts_with('"');
+        let mut is_escaped = true;
         let end = if is_string {
             let is_end = |c| {
                 let was_escaped = is_escaped;

@@ -114,7 +114,9 @@ impl Redis {
             }
             self.primaries.push(primary);
         }
-        former.iter_mut().for_each(|primary| primary.disconnect(&mut self.ledger));
+        for primary in &mut former {
+            primary.disconnect(&mut self.ledger);
+        }
         Ok(())
     }
 
@@ -123,7 +125,8 @@ impl Redis {
         if self.topology.slots.is_none() {
             return self.primaries[0].write(&self.table, mode, items, &mut self.ledger);
         }
-        let (mut batches, mut key) = (vec![Vec::new(); self.topology.shards.len()], Vec::new());
+        let mut batches = vec![Vec::new(); self.topology.shards.len()];
+        let mut key = Vec::new();
         for item in items {
             layout::encode_key(&self.table, &item.pk, item.sk.as_ref(), &mut key);
             if let Some(index) = self.shard_of(&key) {
@@ -176,7 +179,9 @@ impl Redis {
                 self.send_redirected(address, item);
             }
             if should_confirm {
-                self.primaries.iter_mut().for_each(|primary| primary.request_confirmation(&mut self.ledger));
+                for primary in &mut self.primaries {
+                    primary.request_confirmation(&mut self.ledger);
+                }
             }
             self.drain(outcomes);
         }
@@ -186,7 +191,9 @@ impl Redis {
     }
 
     fn drain(&mut self, outcomes: &mut PutOutcomes) {
-        self.primaries.iter_mut().for_each(|primary| primary.drain(&mut self.ledger));
+        for primary in &mut self.primaries {
+            primary.drain(&mut self.ledger);
+        }
         self.take_confirmed(outcomes);
     }
 
@@ -208,7 +215,9 @@ impl Redis {
         let recovery = self.recovery(&error);
         // A server that was demoted keeps the connection, although its name leads to the new primary.
         if error.code() == Some("READONLY") {
-            self.primaries.iter_mut().for_each(|primary| primary.disconnect(&mut self.ledger));
+            for primary in &mut self.primaries {
+                primary.disconnect(&mut self.ledger);
+            }
         }
         self.back_off(error)?;
         while recovery == Recovery::Rediscover

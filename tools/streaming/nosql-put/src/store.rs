@@ -110,13 +110,14 @@ pub(crate) fn find_ties<'a>(store: &mut dyn Store, items: &'a [Item]) -> cli::Re
     }
     store.flush(&mut outcomes)?;
 
-    match items {
-        _ if outcomes.tied == 0 => Ok(Vec::new()),
-        [item] => Ok(vec![item]),
-        _ => {
-            let (first, second) = items.split_at(items.len() / 2);
-            Ok([find_ties(store, first)?, find_ties(store, second)?].concat())
-        }
+    if outcomes.tied == 0 {
+        return Ok(Vec::new());
+    }
+    if let [item] = items {
+        Ok(vec![item])
+    } else {
+        let (first, second) = items.split_at(items.len() / 2);
+        Ok([find_ties(store, first)?, find_ties(store, second)?].concat())
     }
 }
 

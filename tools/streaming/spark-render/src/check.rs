@@ -286,7 +286,8 @@ pub(crate) fn differences(step: &Step, native: &SampleResults, spark: &SampleRes
         ("rejected", &native.rejected_lines, &spark.rejected_lines),
     ] {
         for line in native.symmetric_difference(spark) {
-            let label_if_in = |lines: &BTreeSet<u64>| lines.contains(line).then(|| label.to_owned());
+            let label_if_in =
+                |lines: &BTreeSet<u64>| if lines.contains(line) { Some(label.to_owned()) } else { None };
             report(format!("line {line}"), label_if_in(native), label_if_in(spark));
         }
     }
@@ -314,7 +315,9 @@ windows:
 
     fn results_of(step: &Step, rows: &[&str]) -> SampleResults {
         let mut results = SampleResults::default();
-        rows.iter().for_each(|row| results.insert_row(step, row).unwrap());
+        for row in rows.iter() {
+            results.insert_row(step, row).unwrap();
+        }
         results
     }
 
@@ -333,7 +336,8 @@ windows:
             )
         };
         let mut expected = results_of(&step, &[&row(0, "\"DE\"", "0.1", 1), &row(1, "null", "2", 1)]);
-        (expected.late_lines, expected.rejected_lines) = ([4].into(), [5, 6].into());
+        expected.late_lines = [4].into();
+        expected.rejected_lines = [5, 6].into();
         assert_eq!(actual, expected);
     }
 

@@ -78,7 +78,9 @@ impl Job {
         for setting in ["ssl.ca.location", "ssl.certificate.location", "ssl.key.location"] {
             config["config"][setting].as_str().inspect(|path| job.need_file(path));
         }
-        document.step(step).iter().flat_map(|step| &step.secrets).for_each(|secret| job.need_secret(secret));
+        for secret in document.step(step).iter().flat_map(|step| &step.secrets) {
+            job.need_secret(secret);
+        }
         Self { config, ..job }
     }
 

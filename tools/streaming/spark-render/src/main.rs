@@ -354,7 +354,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let native_results = check::run_native(&step, sample)?;
     let output = local_run::run(&job.python(), &args.python, sample, *args.timeout)?;
     let differences = check::differences(&step, &native_results, &check::spark_results(&step, &output)?);
-    differences.iter().try_for_each(|difference| out.emit(difference))?;
+    for difference in differences.iter() {
+        out.emit(difference)?;
+    }
     Ok(Answer::from(differences.is_empty()))
 }
 
@@ -387,12 +389,14 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
     pipeline_options::warn_of_relative_paths(&args.pipeline, document.clone(), &job.python());
     let checkpoint = args.checkpoint.clone().or(document.spark.checkpoint_of(&args.step));
     let checkpoint = checkpoint.unwrap_or_else(|| format!("file:/var/lib/bareplane/{}", job.name));
-    let (default_image, workload) =
-        (document.spark.image(), document.workloads.get(&args.step).cloned().unwrap_or_default());
+    let default_image = document.spark.image();
+    let workload = document.workloads.get(&args.step).cloned().unwrap_or_default();
     refuse_earlier_files(args, &job)?;
 
     let had_s3_library = job.libraries.contains(&Library::S3);
-    job.libraries.extend(checkpoint.starts_with("s3a:").then_some(Library::S3));
+    if checkpoint.starts_with("s3a:") {
+        job.libraries.insert(Library::S3);
+    }
     let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;
     if writes_submit && !document.spark.offline && !had_s3_library && job.libraries.contains(&Library::S3) {
         cli::info(

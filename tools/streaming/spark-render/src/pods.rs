@@ -88,7 +88,8 @@ impl PodBuilder<'_> {
 
     fn submit_args(&self) -> Vec<String> {
         let Self { name, options, workload, .. } = self;
-        let (label, template) = (format!("{name}-executor"), format!("{JOB_DIR}/executor.json"));
+        let label = format!("{name}-executor");
+        let template = format!("{JOB_DIR}/executor.json");
         let settings = workload.executor_settings(options.executors, [options.image, &label, &template]);
         let mut args =
             ["--master", "k8s://https://kubernetes.default.svc", "--deploy-mode", "client", "--name", name]
@@ -102,7 +103,9 @@ impl PodBuilder<'_> {
             "--checkpoint".to_owned(),
             options.checkpoint.replace("$(", "$$("),
         ]);
-        args.extend(options.should_run_once.then(|| "--once".to_owned()));
+        if options.should_run_once {
+            args.push("--once".to_owned());
+        }
         args
     }
 }

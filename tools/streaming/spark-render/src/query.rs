@@ -13,10 +13,13 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
     if reads_tables && let Some(reason) = document.why_results_are_not_replaceable(query) {
         return Err(format!("{} reads a table that changes, but {reason}", query.name));
     }
-    let mode = match query.emit {
-        _ if reads_tables => "table",
-        QueryEmit::Update => "update",
-        QueryEmit::Final => "append",
+    let mode = if reads_tables {
+        "table"
+    } else {
+        match query.emit {
+            QueryEmit::Update => "update",
+            QueryEmit::Final => "append",
+        }
     };
     let mut config = json!({
         "pipeline": document.name,
@@ -125,7 +128,9 @@ fn lake_lookup(lake: &Lake, table: &str, job: &mut Job) -> Result<Value, String>
         return Err("the job needs the URLs of the lake and its catalog in the document".to_owned());
     }
     job.libraries.insert(Library::Iceberg);
-    job.libraries.extend(lake.url.starts_with("s3:").then_some(Library::S3));
+    if lake.url.starts_with("s3:") {
+        job.libraries.insert(Library::S3);
+    }
     let mut options = match lake.catalog.as_deref() {
         None => json!({"type": "hadoop", "warehouse": lake.url}),
         Some("glue") => json!({"type": "glue"}),

@@ -24,15 +24,23 @@ pub(crate) fn combine(job: &Job, block: &LineBlock, batch: &mut Batch) -> Option
         return None;
     }
     let mut combiner = Combiner::new(&job.plan)?;
-    let (parser, selector) = (&job.parser, &job.parser.field_selectors[0]);
-    let (mut values, mut inputs) = (selector.empty_slots(), vec![Input::Nothing; parser.inputs.len()]);
-    let (mut rest, mut scratch, mut row_count, mut line_count) = (block.text()?, parser.new_scratch(), 0, 0);
+    let parser = &job.parser;
+    let selector = &job.parser.field_selectors[0];
+    let mut values = selector.empty_slots();
+    let mut inputs = vec![Input::Nothing; parser.inputs.len()];
+    let mut rest = block.text()?;
+    let mut scratch = parser.new_scratch();
+    let mut row_count = 0;
+    let mut line_count = 0;
     while !rest.is_empty() {
         let (length, scan_result) = selector.extract_first_line(rest, &mut batch.shape_cache, &mut values);
         let line = (length <= MAX_LINE_BYTES).then_some(&rest.as_bytes()[..length])?;
-        (rest, line_count) = (&rest[length + 1..], line_count + 1);
+        rest = &rest[length + 1..];
+        line_count += 1;
         if scan_result.is_err() {
-            line.trim_ascii().is_empty().then_some(())?;
+            if !line.trim_ascii().is_empty() {
+                return None;
+            }
             continue;
         }
         row_count += 1;

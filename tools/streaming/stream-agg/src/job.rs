@@ -242,7 +242,8 @@ impl JobSpec {
         let mut fingerprint =
             format!("{} {unit} {} {aggregate_texts:?}", self.time_field, DisplayList(&self.keys));
         if self.dedupe.is_some() || self.join.is_some() || self.has_message_input {
-            let (dedupe, join) = (DisplayOption(self.dedupe.as_ref()), DisplayOption(self.join.as_ref()));
+            let dedupe = DisplayOption(self.dedupe.as_ref());
+            let join = DisplayOption(self.join.as_ref());
             fingerprint += &format!(" {dedupe} {join} {}", self.has_message_input);
         }
         Ok(Job {
@@ -414,7 +415,8 @@ impl FromStr for AggregateList {
         let mut items = text.split(',');
         let mut aggregates = Vec::new();
         while let Some(item) = items.next() {
-            let fraction = split_name(item).1.trim().starts_with("quantile(").then(|| items.next()).flatten();
+            let fraction =
+                if split_name(item).1.trim().starts_with("quantile(") { items.next() } else { None };
             aggregates.push(
                 fraction.map_or_else(|| item.parse(), |fraction| format!("{item},{fraction}").parse())?,
             );
@@ -456,7 +458,7 @@ impl FromStr for OutputField<Aggregate> {
             }
             Aggregate::Quantile { field, per_mille } => {
                 let digits = format!("p{per_mille:03}");
-                let short = digits.strip_suffix('0').unwrap_or(&digits);
+                let short = digits.trim_suffix('0');
                 format!("{}_{}", function.unwrap_or(short), pipeline::Windows::result_name(field))
             }
         };

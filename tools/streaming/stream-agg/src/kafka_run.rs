@@ -139,7 +139,7 @@ pub(crate) fn run(
         );
     }
     // Static membership: a member that restarts with the same ID gets its partitions back at once.
-    let instance_id = topics.has_stable_id.then_some(&*topics.transactional_id);
+    let instance_id = if topics.has_stable_id { Some(&*topics.transactional_id) } else { None };
     let join_group = || {
         Consumer::subscribed(connection, &topics.group, instance_id, Isolation::Committed, &topic_names)
             .context("joining the group")
@@ -299,7 +299,10 @@ impl Processor<'_> {
             self.read_others_progress(consumer);
             self.warn_of_blocking(&blocking_partitions);
         }
-        Ok((has_reached_end && self.is_done() && self.are_others_done(consumer)?).then_some(Answer::Yes))
+        if !has_reached_end || !self.is_done() || !self.are_others_done(consumer)? {
+            return Ok(None);
+        }
+        Ok(Some(Answer::Yes))
     }
 
     /// Handles end-of-partition and rebalance events.
@@ -443,7 +446,9 @@ impl Processor<'_> {
 
     /// Discards all uncommitted state and all assigned partitions.
     fn discard_uncommitted(&mut self) {
-        (self.tasks, self.mergers, self.parts_at_eof) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+        self.tasks = Vec::new();
+        self.mergers = BTreeMap::new();
+        self.parts_at_eof = BTreeSet::new();
         self.last_origin = None;
         self.counts = self.committed_counts;
         self.sender.discard();

@@ -137,7 +137,9 @@ impl Merger {
         next_offset: i64,
     ) -> cli::Result<Self> {
         let mut engine = Engine::new(plan.clone()).invalid("reading arguments")?;
-        (0..source_count).for_each(|source| engine.register_partition(source));
+        for source in 0..source_count {
+            engine.register_partition(source);
+        }
         Ok(Self {
             engine,
             metadata,
@@ -177,7 +179,9 @@ impl Merger {
             })?;
             merger.engine =
                 Engine::restore(plan.clone(), &snapshot_state).invalid(format!("restoring {partition}"))?;
-            (0..source_count).for_each(|source| merger.engine.register_partition(source));
+            for source in 0..source_count {
+                merger.engine.register_partition(source);
+            }
             merger.snapshot_bytes = snapshot_state.len();
         }
         replay(connection, partition, replay_from, next_offset, &mut |message| {
@@ -238,7 +242,8 @@ impl Merger {
             return None;
         }
         let snapshot_state = self.engine.save();
-        (self.bytes_since_snapshot, self.snapshot_bytes) = (0, snapshot_state.len());
+        self.bytes_since_snapshot = 0;
+        self.snapshot_bytes = snapshot_state.len();
         self.metadata.replay_from = self.next_offset;
         self.metadata.snapshot = true;
         Some(snapshot_state)

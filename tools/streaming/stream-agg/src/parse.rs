@@ -233,7 +233,8 @@ impl RowParser {
             }
             return;
         };
-        let (mut start, mut values) = (0, self.field_selectors[0].empty_slots());
+        let mut start = 0;
+        let mut values = self.field_selectors[0].empty_slots();
         while start < block_text.len() {
             let (line_len, scan_result) = self.field_selectors[0].extract_first_line(
                 &block_text[start..],
@@ -263,7 +264,10 @@ impl RowParser {
         if line.is_too_long() {
             return Some(Err(RowError::TooLong));
         }
-        (!line.bytes.trim_ascii().is_empty()).then(|| self.parse_row(line.bytes, scratch, batch))
+        if line.bytes.trim_ascii().is_empty() {
+            return None;
+        }
+        Some(self.parse_row(line.bytes, scratch, batch))
     }
 
     pub(crate) fn parse_row(
@@ -310,7 +314,8 @@ impl RowParser {
             Side::Left => self.left_event(values, &mut scratch.timestamp_parser, batch)?,
             Side::Right => self.parse_joined_row(line, scratch, batch)?,
         };
-        (event.topic, event.partition) = (topic, partition);
+        event.topic = topic;
+        event.partition = partition;
         Ok(event)
     }
 

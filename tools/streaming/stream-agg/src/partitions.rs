@@ -61,7 +61,7 @@ pub(crate) fn ensure_parts_topic(
     let ready_partition_count = |topic: &kafka::Topic| {
         let has_leaders = !topic.partitions.is_empty()
             && topic.partitions.iter().all(|partition| partition.leader.is_some());
-        has_leaders.then(|| i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
+        if has_leaders { Some(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)) } else { None }
     };
     let retry = Retry::new(Duration::from_millis(50), Duration::from_millis(100))
         .timeout(connection.request_timeout());

@@ -98,8 +98,11 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     };
     let stop = Arc::new(stop);
     let context = format!("reading {}", args.input);
-    let input_file =
-        (checkpoint.is_some() && batch.is_none()).then(|| CheckpointedFile::open(&args.input)).transpose()?;
+    let input_file = if checkpoint.is_some() && batch.is_none() {
+        Some(CheckpointedFile::open(&args.input)?)
+    } else {
+        None
+    };
     let (mut header, stage) = match saved_state {
         None => {
             let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
@@ -117,7 +120,8 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     *counts = header.counts;
     if batch.is_some() {
         // Each batch is a separate input.
-        (header.offset_bytes, header.lines) = (0, 0);
+        header.offset_bytes = 0;
+        header.lines = 0;
     }
     let lines = match &input_file {
         Some(file) => {
@@ -155,7 +159,9 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let parse = |task| parse_task(job, task);
     let process_result = thread::scope(|scope| {
         let _guard = ShutdownGuard(&pool);
-        (1..args.threads.get()).for_each(|_| drop(scope.spawn(|| pool.run_worker(&parse))));
+        for _ in 1..args.threads.get() {
+            drop(scope.spawn(|| pool.run_worker(&parse)));
+        }
         aggregator.process_all(lines, args, checkpoint.as_ref(), &pool, &parse)
     });
     // Write the rows produced before a failure ahead of its error message.
@@ -216,7 +222,7 @@ struct ParseTask {
 /// Parses the lines of a block. Runs on any thread of the pool.
 fn parse_task(job: &Job, mut task: ParseTask) -> ParseTask {
     task.combined =
-        task.should_combine.then(|| combine::combine(job, &task.block, &mut task.batch)).flatten();
+        if task.should_combine { combine::combine(job, &task.block, &mut task.batch) } else { None };
     if task.combined.is_none() {
         job.parser.parse_block(&task.block, &mut task.batch);
     }
@@ -263,13 +269,16 @@ impl Aggregator<'_> {
         let mut has_more = true;
         loop {
             if self.stop.is_requested() {
-                if let Some(checkpoint) = checkpoint.filter(|_| !self.in_batch) {
+                if !self.in_batch
+                    && let Some(checkpoint) = checkpoint
+                {
                     self.write_checkpoint(checkpoint, false)?;
                 }
                 return Err(Error::unavailable(&self.context, self.stop.reason()));
             }
-            if let Some(checkpoint) =
-                checkpoint.filter(|_| !self.in_batch && last_checkpoint_at.elapsed() >= checkpoint_interval)
+            if let Some(checkpoint) = checkpoint
+                && !self.in_batch
+                && last_checkpoint_at.elapsed() >= checkpoint_interval
             {
                 self.write_checkpoint(checkpoint, false)?;
                 last_checkpoint_at = Instant::now();
@@ -332,7 +341,9 @@ impl Aggregator<'_> {
             if let Some(spill) = &mut self.spill {
                 spill.spill_if_needed(&mut self.stage.engine, true)?;
             }
-            let (rows, job, row_count) = (&mut self.output_buffer, self.job, &mut self.counts.rows);
+            let rows = &mut self.output_buffer;
+            let job = self.job;
+            let row_count = &mut self.counts.rows;
             let spill = &mut self.spill;
             self.stage.engine.finish(&mut |row| {
                 if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
@@ -386,7 +397,8 @@ impl Aggregator<'_> {
     /// Emits the spilled windows that the watermark has closed.
     fn emit_spilled(&mut self, watermark_us: i64) -> cli::Result<()> {
         let Some(mut spill) = self.spill.take() else { return Ok(()) };
-        let (job, mut write_result) = (self.job, Ok(()));
+        let job = self.job;
+        let mut write_result = Ok(());
         let merge_result = spill.close_windows(&job.plan, watermark_us, &mut |row| {
             write_row(row, job, &mut self.output_buffer, &mut self.counts.rows);
             if self.output_buffer.len() > 64 << 10 && write_result.is_ok() {
@@ -405,7 +417,9 @@ impl Aggregator<'_> {
         line: &Line,
     ) -> cli::Result<()> {
         self.counts.read += 1;
-        let (rows, job, row_count) = (&mut self.output_buffer, self.job, &mut self.counts.rows);
+        let rows = &mut self.output_buffer;
+        let job = self.job;
+        let row_count = &mut self.counts.rows;
         let spill = &mut self.spill;
         let mut sink = |row: &Row| {
             if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
@@ -438,8 +452,8 @@ impl Aggregator<'_> {
 
     #[cold]
     fn reject_line(&mut self, line: &Line, error: &RowError) -> cli::Result<()> {
-        if let Some(InvalidRow { reason, text }) =
-            InvalidRow::from_line(line.bytes).filter(|_| matches!(error, RowError::InvalidJson(_)))
+        if let Some(InvalidRow { reason, text }) = InvalidRow::from_line(line.bytes)
+            && matches!(error, RowError::InvalidJson(_))
         {
             let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
             return self.reject_line(&row, &RowError::NotConverted(reason.to_owned()));
@@ -491,8 +505,9 @@ impl Aggregator<'_> {
     fn write_checkpoint(&mut self, checkpoint: &Checkpoint, done: bool) -> cli::Result<()> {
         self.write_buffered_rows()?;
         let sync = |file: &mut Option<ResumableFile>| file.as_mut().map_or(Ok(0), ResumableFile::sync);
-        let (out_bytes, late_bytes, reject_bytes) =
-            (sync(&mut self.out_file)?, sync(&mut self.late_file)?, sync(&mut self.reject_file)?);
+        let out_bytes = sync(&mut self.out_file)?;
+        let late_bytes = sync(&mut self.late_file)?;
+        let reject_bytes = sync(&mut self.reject_file)?;
         let (offset_bytes, lines) = self.position;
         let engine = &mut self.stage.engine;
         let spill_index =

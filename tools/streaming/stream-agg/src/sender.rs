@@ -123,19 +123,23 @@ impl<'a> Sender<'a> {
     }
 
     pub(crate) fn check(&mut self) -> ProcessResult<()> {
-        self.first_error.take().map_or(Ok(()), |error| Err(Failure::Kafka(error)))
+        if let Some(error) = self.first_error.take() {
+            return Err(Failure::Kafka(error));
+        }
+        Ok(())
     }
 
     /// Sends a result row to the output topic or, if `is_late`, to the topic of late rows.
     pub(crate) fn send_row(&mut self, row: &Row, is_late: bool) {
-        let (mut row_json, mut key_json) =
-            (std::mem::take(&mut self.row_buffer), std::mem::take(&mut self.key_buffer));
+        let mut row_json = std::mem::take(&mut self.row_buffer);
+        let mut key_json = std::mem::take(&mut self.key_buffer);
         row_json.clear();
         key_json.clear();
         let row_count = if is_late { &mut self.late_row_count } else { &mut self.row_count };
         write_row(row, self.job, &mut row_json, row_count);
         write_row_key(row, self.job, &mut key_json);
-        let (key, value) = (key_json.as_bytes(), row_json.trim_end().as_bytes());
+        let key = key_json.as_bytes();
+        let value = row_json.trim_end().as_bytes();
         if is_late {
             let keeper = format!("{} {}", self.topics.group, self.topics.late);
             self.send_message(&OutgoingMessage {
@@ -153,12 +157,14 @@ impl<'a> Sender<'a> {
                 self.first_error.get_or_insert(error);
             }
         }
-        (self.row_buffer, self.key_buffer) = (row_json, key_json);
+        self.row_buffer = row_json;
+        self.key_buffer = key_json;
     }
 
     /// Encodes a result and sends it to the output topic. Fails if it does not fit the topic's schema.
     fn send_result(&mut self, key_json: &[u8], value_json: &[u8]) -> Result<(), String> {
-        let (mut key, mut value) = (Cow::Borrowed(key_json), Cow::Borrowed(value_json));
+        let mut key = Cow::Borrowed(key_json);
+        let mut value = Cow::Borrowed(value_json);
         if let Some(encoder) = &self.encoders.key {
             encoder.encode_key(key_json, key.to_mut())?;
         }
@@ -177,7 +183,7 @@ impl<'a> Sender<'a> {
         self.send_message(&OutgoingMessage {
             topic: &self.topics.to,
             // The producer's own partitioner is that of the parts topic, which must never change.
-            partition: (self.topics.partitioner != Partitioner::Murmur2).then_some(partition),
+            partition: if self.topics.partitioner == Partitioner::Murmur2 { None } else { Some(partition) },
             key: Some(key),
             value: Some(value),
             time_ms: None,
@@ -200,7 +206,9 @@ impl<'a> Sender<'a> {
 
     /// Forgets the work of an aborted transaction.
     pub(crate) fn discard(&mut self) {
-        (self.row_count, self.late_row_count, self.first_error) = (0, 0, None);
+        self.row_count = 0;
+        self.late_row_count = 0;
+        self.first_error = None;
         self.held_results.clear();
         self.progress_header = encode_progress(WindowProgress::default());
     }

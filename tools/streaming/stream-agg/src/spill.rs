@@ -57,7 +57,9 @@ impl Spill {
     pub(crate) fn new(dir: &Path, max_bytes: usize, plan: &Plan) -> cli::Result<Self> {
         let lifetime_us = Self::window_lifetime_us(plan)?;
         let file = tempfile::tempfile_in(dir).context(format!("making a file in {}", dir.display()))?;
-        let (windows, pending_parts, obsolete_ranges) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let windows = BTreeMap::new();
+        let pending_parts = BTreeMap::new();
+        let obsolete_ranges = Vec::new();
         Ok(Self {
             file,
             end_offset: 0,
@@ -86,7 +88,8 @@ impl Spill {
                 .hint("remove the checkpoint to start over"));
         }
         file.set_len(end).context(&context)?;
-        let (pending_parts, obsolete_ranges) = (BTreeMap::new(), Vec::new());
+        let pending_parts = BTreeMap::new();
+        let obsolete_ranges = Vec::new();
         Ok(Self {
             file,
             end_offset: end,
@@ -141,7 +144,8 @@ impl Spill {
         }
         self.file.seek(SeekFrom::Start(self.end_offset)).context(SPILL_CONTEXT)?;
         let mut writer = BufWriter::with_capacity(1 << 20, &self.file);
-        let (windows, end) = (&mut self.windows, &mut self.end_offset);
+        let windows = &mut self.windows;
+        let end = &mut self.end_offset;
         let mut write_result = Ok(());
         let mut current_window: Option<i64> = None;
         engine.drain_partials(&mut |_, part| {
@@ -206,7 +210,9 @@ impl Spill {
         referenced_ranges.sort_unstable();
         let mut offset = 0;
         for (from, to) in referenced_ranges {
-            self.obsolete_ranges.extend((offset < from).then_some((offset, from)));
+            if offset < from {
+                self.obsolete_ranges.push((offset, from));
+            }
             offset = to;
         }
         self.deallocate_obsolete()
@@ -217,7 +223,8 @@ impl Spill {
     pub(crate) fn deallocate_obsolete(&mut self) -> cli::Result<()> {
         if self.windows.is_empty() && self.end_offset > 0 {
             self.file.set_len(0).context(SPILL_CONTEXT)?;
-            (self.end_offset, self.obsolete_ranges) = (0, Vec::new());
+            self.end_offset = 0;
+            self.obsolete_ranges = Vec::new();
         }
         let punch_hole_flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
         for (from, to) in self.obsolete_ranges.drain(..) {

@@ -120,7 +120,8 @@ impl<'a> Stage<'a> {
         if self.retains_rows() && self.is_late(partition_index, time_us) {
             return Ok(Outcome::Late);
         }
-        if let Some(dedupe) = self.dedupe.as_mut().filter(|_| event.side == Side::Left)
+        if event.side == Side::Left
+            && let Some(dedupe) = self.dedupe.as_mut()
             && !has_null_field(batch.dedupe_key(event))
             && !dedupe.insert(batch.dedupe_key(event), time_us)
         {
@@ -132,7 +133,9 @@ impl<'a> Stage<'a> {
                 self.engine.observe_time(partition_index, progress_us, sink);
                 return Ok(Outcome::Counted);
             }
-            let (job, engine, pairs) = (self.job, &mut self.engine, &mut self.pairs);
+            let job = self.job;
+            let engine = &mut self.engine;
+            let pairs = &mut self.pairs;
             let mut pair_error = None;
             join.push(event.side, time_us, batch.key(event), line, &mut |later_us, left, right| {
                 pairs.clear();
@@ -217,7 +220,8 @@ impl<'a> Stage<'a> {
             let is_on_side = |partition: &Partition| side.is_none_or(|side| side == self.side(partition));
             let partitions =
                 self.partitions.iter().enumerate().filter(|(_, partition)| is_on_side(partition));
-            let unpartitioned = self.partitions.is_empty().then(|| self.engine.effective_watermark_us(0));
+            let unpartitioned =
+                if self.partitions.is_empty() { Some(self.engine.effective_watermark_us(0)) } else { None };
             let watermark_us = partitions
                 .map(|(index, _)| self.engine.effective_watermark_us(index))
                 .min()
@@ -225,8 +229,9 @@ impl<'a> Stage<'a> {
                 .unwrap_or(i64::MIN);
             watermark_us.saturating_sub(self.job.plan.lateness_us)
         };
-        let (overall_cutoff_us, left_cutoff_us, right_cutoff_us) =
-            (cutoff_us(None), cutoff_us(Some(Side::Left)), cutoff_us(Some(Side::Right)));
+        let overall_cutoff_us = cutoff_us(None);
+        let left_cutoff_us = cutoff_us(Some(Side::Left));
+        let right_cutoff_us = cutoff_us(Some(Side::Right));
         let mut expired_before_us = i64::MAX;
         if let Some(dedupe) = &mut self.dedupe {
             let window_length_us = match self.job.plan.windows {
@@ -275,8 +280,10 @@ impl<'a> Stage<'a> {
             remaining_bytes = after;
             Ok::<_, RestoreError>(section)
         };
-        let (engine, dedupe, join, partitions) =
-            (next_section()?, next_section()?, next_section()?, next_section()?);
+        let engine = next_section()?;
+        let dedupe = next_section()?;
+        let join = next_section()?;
+        let partitions = next_section()?;
         let mut stage = Self::new(job, Engine::restore(job.plan.clone(), engine)?);
         stage.dedupe =
             job.dedupe_within_us.map(|within| Deduplicator::restore(within, dedupe)).transpose()?;

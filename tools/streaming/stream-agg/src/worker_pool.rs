@@ -113,13 +113,19 @@ mod tests {
         let pool = WorkerPool::new();
         // Odd tasks take longer.
         let work = |number: u64| {
-            (0..number % 2 * 1000).for_each(|_| thread::yield_now());
+            for _ in 0..number % 2 * 1000 {
+                thread::yield_now();
+            }
             number * 2
         };
         let results = thread::scope(|scope| {
             let _guard = ShutdownGuard(&pool);
-            (0..3).for_each(|_| drop(scope.spawn(|| pool.run_worker(&work))));
-            (0..100).for_each(|number| pool.submit(number));
+            for _ in 0..3 {
+                drop(scope.spawn(|| pool.run_worker(&work)));
+            }
+            for number in 0..100 {
+                pool.submit(number);
+            }
             let mut results = Vec::new();
             while pool.in_flight() > 0 {
                 match pool.try_collect() {

@@ -130,7 +130,11 @@ impl LakeTopic<'_> {
 
         let select = |lake: Lake, url: &str| {
             let has_topic = lake.topic_names().contains(topic);
-            has_topic.then(|| ParquetTopic { lake, url: url.to_owned(), topic: topic.clone(), last_commit })
+            if has_topic {
+                Some(ParquetTopic { lake, url: url.to_owned(), topic: topic.clone(), last_commit })
+            } else {
+                None
+            }
         };
 
         // A lake that was converted in place may have moved since.
@@ -199,7 +203,9 @@ pub(crate) fn read_commit<E: From<Error>>(
     context: &str,
     on_line: &mut dyn FnMut(&Line) -> Result<(), E>,
 ) -> Result<String, E> {
-    let (mut hasher, mut line, mut line_number) = (Sha256::new(), Vec::new(), 0);
+    let mut hasher = Sha256::new();
+    let mut line = Vec::new();
+    let mut line_number = 0;
     for file in &commit.files {
         let mut rows = lake.open_rows(&commit.topic, file).context(context)?;
         hasher.update(rows.sha256());

@@ -162,12 +162,14 @@ impl LakeRun<'_> {
             return loaded;
         }
 
-        let follower = reads_results.then(|| {
+        let follower = if reads_results {
             let pipeline = pipeline.clone();
             let warehouse = warehouse.clone();
             let stop = Arc::clone(self.stop);
-            thread::spawn(move || capture::follow(&pipeline, &warehouse, &follow_args, &stop))
-        });
+            Some(thread::spawn(move || capture::follow(&pipeline, &warehouse, &follow_args, &stop)))
+        } else {
+            None
+        };
         let commit_interval = pipeline.lake(&warehouse.from).map_or(MAX_PAUSE, |lake| lake.roll.age.into());
         self.serve(&topics, follower, commit_interval.clamp(MIN_PAUSE, MAX_PAUSE), &mut run)
     }

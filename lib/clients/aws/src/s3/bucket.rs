@@ -373,11 +373,15 @@ impl Bucket {
         let name = request.name.unwrap_or_default();
         self.with_retries(|credentials| {
             let response = self.send_once(request, credentials)?;
-            let (status, retry_after) = (response.status(), response.retry_after());
+            let status = response.status();
+            let retry_after = response.retry_after();
             let etag = response.header("etag").unwrap_or_default().to_owned();
-            let proxy = response.answering_proxy().filter(|_| status >= 400).map(ToString::to_string);
+            let proxy =
+                if status >= 400 { response.answering_proxy().map(ToString::to_string) } else { None };
             let mut response_body = response.text(MAX_RESPONSE_BYTES).map_err(self.request_error(name))?;
-            if let Some(proxy) = proxy.filter(|_| !response_body.contains("<Code>")) {
+            if !response_body.contains("<Code>")
+                && let Some(proxy) = proxy
+            {
                 response_body = format!("through the proxy {proxy}");
             }
             match status {
@@ -436,8 +440,8 @@ impl Bucket {
             headers: extra_headers,
             body: s3_request.body.clone(),
         };
-        let (name, crate::Options { region, request_timeout, .. }) =
-            (s3_request.name.unwrap_or_default(), &self.options.aws);
+        let name = s3_request.name.unwrap_or_default();
+        let crate::Options { region, request_timeout, .. } = &self.options.aws;
         let response = request
             .sign(credentials, region)
             .and_then(|request| self.client.send(&request, Instant::now() + *request_timeout))
@@ -478,7 +482,8 @@ fn is_retryable(error: &Error) -> bool {
 
 /// Returns the text of the first element called `name`, also if the rest of the body is cut off.
 fn element_text(body: &str, name: &str) -> Option<String> {
-    let (element, end_tag) = (&body[body.find(&format!("<{name}>"))?..], format!("</{name}>"));
+    let element = &body[body.find(&format!("<{name}>"))?..];
+    let end_tag = format!("</{name}>");
     let document = xml::parse(&element[..element.find(&end_tag)? + end_tag.len()]).ok()?;
     Some(document.root_element().text().unwrap_or_default().to_owned())
 }

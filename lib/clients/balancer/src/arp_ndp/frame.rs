@@ -75,7 +75,7 @@ pub fn parse_claim(frame: &[u8]) -> Option<(IpAddr, Mac)> {
         ETHERTYPE_IPV6 => parse_ndp_claim(body, sender).map(|(address, mac)| (IpAddr::V6(address), mac)),
         _ => None,
     }?;
-    mac.is_unicast().then_some((address, mac))
+    if mac.is_unicast() { Some((address, mac)) } else { None }
 }
 
 fn parse_arp_claim(packet: &[u8]) -> Option<(Ipv4Addr, Mac)> {
@@ -94,8 +94,8 @@ fn parse_ndp_claim(packet: &[u8], sender: Mac) -> Option<(Ipv6Addr, Mac)> {
     }
     let message = packet.get(40..40 + length)?;
     let [NEIGHBOR_ADVERTISEMENT, 0] = read_array(message, 0)? else { return None };
-    let (source, destination) =
-        (Ipv6Addr::from(read_array::<16>(&header, 8)?), Ipv6Addr::from(read_array::<16>(&header, 24)?));
+    let source = Ipv6Addr::from(read_array::<16>(&header, 8)?);
+    let destination = Ipv6Addr::from(read_array::<16>(&header, 24)?);
     let target = Ipv6Addr::from(read_array::<16>(message, 8)?);
     if target.is_multicast() || target.is_unspecified() || checksum(source, destination, message) != 0 {
         return None;
@@ -162,7 +162,8 @@ mod tests {
 
     /// Builds a neighbour advertisement for `target` with the given options, sent from `MAC_A`.
     fn advertisement(target: Ipv6Addr, options: &[u8]) -> Vec<u8> {
-        let (source, destination) = ("fe80::b".parse().unwrap(), "fe80::a".parse().unwrap());
+        let source = "fe80::b".parse().unwrap();
+        let destination = "fe80::a".parse().unwrap();
         let mut message = vec![NEIGHBOR_ADVERTISEMENT, 0, 0, 0, 0x60, 0, 0, 0];
         message.extend(target.octets());
         message.extend(options);

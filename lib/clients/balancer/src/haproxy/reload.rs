@@ -61,12 +61,13 @@ fn reload_outcome(before: &[LbWorker], after: &[LbWorker]) -> Option<bool> {
         let master = processes.iter().find(|process| process.role == WorkerRole::Master)?;
         Some((master.reloads, master.failed_reloads.unwrap_or_default()))
     };
-    let ((reloads_before, _), (reloads, failed_reloads)) = (reload_counts(before)?, reload_counts(after)?);
+    let (reloads_before, _) = reload_counts(before)?;
+    let (reloads, failed_reloads) = reload_counts(after)?;
     match (reloads > reloads_before, failed_reloads) {
         (false, _) => None,
         (true, 0) => {
             let current_pid = worker_pid(after)?;
-            (worker_pid(before) != Some(current_pid)).then_some(true)
+            if worker_pid(before) == Some(current_pid) { None } else { Some(true) }
         }
         (true, _) => Some(false),
     }

@@ -11,7 +11,10 @@ const BACKUP_SUFFIX: &str = ":returning";
 
 /// Returns the name of the backup that this server may have.
 pub(crate) fn backup_name(backend: &str, server: &str) -> Option<String> {
-    backend.starts_with(LISTENER_BACKEND_PREFIX).then(|| format!("{server}{BACKUP_SUFFIX}"))
+    if !backend.starts_with(LISTENER_BACKEND_PREFIX) {
+        return None;
+    }
+    Some(format!("{server}{BACKUP_SUFFIX}"))
 }
 
 pub(crate) fn merge_servers(servers: &mut Vec<LbServer>) {
@@ -21,7 +24,8 @@ pub(crate) fn merge_servers(servers: &mut Vec<LbServer>) {
             server.sessions = server.sessions.saturating_add(next.sessions);
             server.rate = server.rate.zip(next.rate).map(|(own, backup)| own.saturating_add(backup));
             if server.status == ServerStatus::Down {
-                (server.status, server.last_change_s) = (next.status, next.last_change_s);
+                server.status = next.status;
+                server.last_change_s = next.last_change_s;
             }
         }
         is_backup

@@ -59,7 +59,10 @@ fn parse_field(line: &str) -> Option<((&str, &str, &str), &str, &str)> {
     let (_tags, rest) = rest.split_once(':')?;
     let (_type, value) = rest.split_once(':')?;
     let mut parts = head.splitn(5, '.');
-    let (object, proxy, id, _position) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let object = parts.next()?;
+    let proxy = parts.next()?;
+    let id = parts.next()?;
+    let _position = parts.next()?;
     let (name, _process) = parts.next()?.rsplit_once('.')?;
     Some(((object, proxy, id), name, value))
 }
@@ -71,10 +74,10 @@ fn is_server((object, _, _): (&str, &str, &str)) -> bool {
 /// Recognizes the error messages that haproxy sends instead of statistics.
 fn parse_rejection(response: &str) -> Option<Error> {
     let line = first_line(response);
-    ["No such proxy", "Permission denied"]
-        .iter()
-        .any(|prefix| line.starts_with(prefix))
-        .then_some(Error::Rejected(line))
+    if !["No such proxy", "Permission denied"].iter().any(|prefix| line.starts_with(prefix)) {
+        return None;
+    }
+    Some(Error::Rejected(line))
 }
 
 fn server_from_fields(fields: &HashMap<&str, &str>) -> Option<LbServer> {

@@ -26,7 +26,7 @@ impl Daemon {
         let pid_text = String::from_utf8_lossy(&content);
         let pid: i32 = pid_text.trim().parse().map_err(|_| Error::NoPid(path.to_owned()))?;
         let daemon = Self { pid };
-        Ok(daemon.is_alive().then_some(daemon))
+        Ok(if daemon.is_alive() { Some(daemon) } else { None })
     }
 
     /// Lists all keepalived daemons in this process's network namespace, without their child processes.

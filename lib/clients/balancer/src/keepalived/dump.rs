@@ -46,7 +46,9 @@ pub(crate) fn instances(daemon: &Daemon, timeout: Duration) -> Result<Vec<Instan
         signal,
         &directory.join("keepalived.data"),
         (timeout, deadline),
-        |dump, is_stable| is_stable.then(|| instance::from_text(&String::from_utf8_lossy(dump))),
+        |dump, is_stable| {
+            if is_stable { Some(instance::from_text(&String::from_utf8_lossy(dump))) } else { None }
+        },
     )
 }
 
@@ -70,7 +72,7 @@ fn signal_number(daemon: &Daemon, name: &str, deadline: Instant) -> Result<Optio
         return Err(std::io::Error::other("keepalived --signum did not end in time").into());
     }
     let signal = String::from_utf8_lossy(&output.stdout).trim().parse().ok();
-    Ok(signal.filter(|_| output.exit.success()))
+    Ok(if output.exit.success() { signal } else { None })
 }
 
 /// Sends the signal with kill(1), because keepalived uses real-time signals, which safe Rust cannot name.

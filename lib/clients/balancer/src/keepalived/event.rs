@@ -52,14 +52,14 @@ impl Event {
             "GROUP" => VrrpScope::Group,
             _ => return Err(ParseEventError::Scope),
         };
-        let unquoted_name = name.strip_prefix('"').and_then(|name| name.strip_suffix('"')).unwrap_or(name);
+        let unquoted_name = name.strip_circumfix('"', '"').unwrap_or(name);
         if unquoted_name.is_empty() {
             return Err(ParseEventError::Name);
         }
         let state = parse_scoped_state(state, false)?;
         let priority = priority.parse().map_err(|_| ParseEventError::Priority(priority.to_owned()))?;
         // keepalived writes 0 for a group, whose instances may have different priorities.
-        let priority = (scope == VrrpScope::Instance).then_some(priority);
+        let priority = if scope == VrrpScope::Instance { Some(priority) } else { None };
         Ok(Self { scope, name: unquoted_name.to_owned(), state, priority })
     }
 }
@@ -76,7 +76,9 @@ impl FromStr for Event {
                 // Split from the right: a name may contain spaces, but a state and a priority cannot.
                 let mut fields = rest.rsplitn(3, ' ');
                 let mut next_field = || fields.next().unwrap_or_default();
-                let (priority, state, name) = (next_field(), next_field(), next_field());
+                let priority = next_field();
+                let state = next_field();
+                let name = next_field();
                 return Self::from_arguments([kind, name, state, priority]);
             }
         };

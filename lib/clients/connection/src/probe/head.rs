@@ -70,7 +70,8 @@ fn parse_head(bytes: &[u8]) -> Option<Head> {
     let mut framing = if matches!(status, 204 | 304) { BodyFraming::Length(0) } else { BodyFraming::Close };
     for line in lines {
         let Some(colon) = line.iter().position(|&byte| byte == b':') else { continue };
-        let (name, value) = (&line[..colon], line[colon + 1..].trim_ascii());
+        let name = &line[..colon];
+        let value = line[colon + 1..].trim_ascii();
         if name.eq_ignore_ascii_case(b"transfer-encoding") && value.to_ascii_lowercase().ends_with(b"chunked")
         {
             framing = BodyFraming::Chunked;

@@ -80,7 +80,9 @@ impl LoadGenerator {
         let mut load = Self { started_at, stop: Arc::default(), workers: Vec::new() };
         let next_request = Arc::new(AtomicU32::new(0));
         for _ in 0..config.workers() {
-            let (target, config, next_request) = (target.clone(), config.clone(), Arc::clone(&next_request));
+            let target = target.clone();
+            let config = config.clone();
+            let next_request = Arc::clone(&next_request);
             let stop = Arc::clone(&load.stop);
             let work = move || run_worker(&target, &config, started_at, &next_request, &stop);
             match thread::Builder::new().stack_size(WORKER_STACK_BYTES).spawn(work) {

@@ -85,7 +85,8 @@ impl PersistentConnections {
         let mut stream = target.connect(Instant::now() + connect_timeout)?;
         stream.set_deadline(None);
         let socket = stream.socket().try_clone()?;
-        let (request, stop) = (request.to_owned(), Arc::clone(&self.stop));
+        let request = request.to_owned();
+        let stop = Arc::clone(&self.stop);
         let worker = thread::Builder::new()
             .spawn(move || monitor_connection(&mut stream, request.as_bytes(), period, &stop))?;
         self.connections.push((socket, worker));

@@ -68,7 +68,7 @@ pub fn explain_text(text: &str) -> Option<Explanation> {
         return Some(Explanation::from(&error));
     }
     let (problem, message) = if let Some((_, reason)) = text.split_once("invalid peer certificate: ") {
-        let explained = reason.strip_prefix("Other(OtherError(").and_then(|reason| reason.strip_suffix("))"));
+        let explained = reason.strip_circumfix("Other(OtherError(", "))");
         let explained = explained.filter(|reason| reason.contains(' ')).map(str::to_owned);
         (
             Problem::BadCertificate,
@@ -215,7 +215,8 @@ impl Explanation {
             ),
             E::NotValidYet => (Problem::NotYetValid, "the certificate is not valid yet".into(), CLOCK_HINT),
             E::NotValidYetContext { time, not_before } => {
-                let (start, now) = (format_time(*not_before), format_time(*time));
+                let start = format_time(*not_before);
+                let now = format_time(*time);
                 (
                     Problem::NotYetValid,
                     format!("the certificate is not valid before {start}, and it is now {now}"),

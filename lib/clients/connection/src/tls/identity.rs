@@ -67,7 +67,8 @@ impl From<Arc<CertifiedKey>> for Identity {
 /// Loads the key, and puts its certificate first in the chain. The check of the pair in rustls cannot read X.509
 /// version 1.
 fn load(certificates: &[u8], key: &[u8]) -> Result<CertifiedKey> {
-    let (certificates, key) = (Bundle::parse(certificates)?.certificates, PrivateKey::parse(key)?);
+    let certificates = Bundle::parse(certificates)?.certificates;
+    let key = PrivateKey::parse(key)?;
     let signing_key = any_supported_type(key.der()).map_err(|_| pki::x509::Error::UnsupportedKey)?;
     let chain = Chain::for_key(certificates, &key)?.with_unrelated();
     let chain = chain.certificates().iter().map(|certificate| certificate.der.clone().into());

@@ -106,10 +106,8 @@ impl Session {
             wait_policy: wait_policy.clone(),
             rows: None,
         };
-        let (scheme, database) = (
-            if server.uses_https() { "https" } else { "http" },
-            utf8_percent_encode(&server.database, NON_ALPHANUMERIC),
-        );
+        let scheme = if server.uses_https() { "https" } else { "http" };
+        let database = utf8_percent_encode(&server.database, NON_ALPHANUMERIC);
         hosts::connect_to_any(server, |host| {
             session.url = format!("{scheme}://{host}/?database={database}");
             session.override_profile()
@@ -197,9 +195,9 @@ impl super::Session for Session {
             .into_iter()
             .map(|row| (row[0].clone(), row[1].clone()))
             .collect();
-        relations
-            .iter_mut()
-            .for_each(|relation| relation.id = ids.get(&relation.name).cloned().unwrap_or_default());
+        for relation in &mut relations {
+            relation.id = ids.get(&relation.name).cloned().unwrap_or_default();
+        }
         Ok(relations)
     }
 
@@ -225,7 +223,8 @@ impl super::Session for Session {
     }
 
     fn literal(&self, column: &Column, text: &str) -> String {
-        let (base_type, quoted) = (base_type(&column.sql_type), quote(text.trim_end_matches("+00"), '\''));
+        let base_type = base_type(&column.sql_type);
+        let quoted = quote(text.trim_end_matches("+00"), '\'');
         match base_type.split('(').next().unwrap_or_default() {
             "DateTime" => format!("toDateTime({quoted}, 'UTC')"),
             "DateTime64" => format!(
@@ -293,12 +292,14 @@ impl super::Session for Session {
 }
 
 fn unescape_field(field: &[u8]) -> Option<Vec<u8>> {
-    (field != b"\\N").then(|| unescape_text(field))
+    if field == b"\\N" { None } else { Some(unescape_text(field)) }
 }
 
 /// The escapes are those of PostgreSQL's COPY, and `\0`.
 fn unescape_text(text: &[u8]) -> Vec<u8> {
-    let (mut plain, mut part, mut rest) = (Vec::with_capacity(text.len()), Vec::new(), text);
+    let mut plain = Vec::with_capacity(text.len());
+    let mut part = Vec::new();
+    let mut rest = text;
     while let Some(start) = rest.iter().position(|byte| *byte == b'\\') {
         let (escape, after) = rest[start..].split_at(2.min(rest.len() - start));
         part.clear();
@@ -340,7 +341,8 @@ fn is_nullable(sql_type: &str) -> bool {
 }
 
 fn describe_column(name: &str, sql_type: &str) -> Column {
-    let (quoted, base) = (quote(name, '`'), base_type(sql_type));
+    let quoted = quote(name, '`');
+    let base = base_type(sql_type);
     let family = base.split('(').next().unwrap_or_default();
     let (json_type, sink_type) = match family {
         "Int8" | "Int16" | "Int32" | "Int64" | "UInt8" | "UInt16" | "UInt32" => {

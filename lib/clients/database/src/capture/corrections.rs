@@ -106,13 +106,11 @@ mod tests {
 
     #[test]
     fn the_result_is_the_same_whichever_changes_the_snapshot_saw() {
-        let (a0, a1, b, c, d) = (
-            r#"{"n":0,"id":1}"#,
-            r#"{"n":1,"id":1}"#,
-            r#"{"n":0,"id":2}"#,
-            r#"{"n":0,"id":3}"#,
-            r#"{"n":0,"id":4}"#,
-        );
+        let a0 = r#"{"n":0,"id":1}"#;
+        let a1 = r#"{"n":1,"id":1}"#;
+        let b = r#"{"n":0,"id":2}"#;
+        let c = r#"{"n":0,"id":3}"#;
+        let d = r#"{"n":0,"id":4}"#;
         let change =
             |before: &str, after: &str| format!(r#"{{"before":{before},"after":{after},"src":{{}}}}"#);
         let mut corrections = Corrections::new(vec!["id".into()]);
@@ -120,7 +118,8 @@ mod tests {
             .record(&batch(&[&change(a0, a1), &change(b, c), &change("null", b), &change(c, "null")]).lines)
             .unwrap();
         for seen in [&[a0, b, d][..], &[a1, b, d], &[a1, c, d], &[a1, b, c, d]] {
-            let (mut first, mut last) = (batch(&seen[..1]), batch(&seen[1..]));
+            let mut first = batch(&seen[..1]);
+            let mut last = batch(&seen[1..]);
             corrections.apply(&mut first, false).unwrap();
             corrections.apply(&mut last, true).unwrap();
             assert_eq!((first.rows, last.rows, last.lines), (0, 3, batch(&[d, a1, b]).lines), "{seen:?}");

@@ -77,7 +77,7 @@ const OTHER_OBJECTS: [&str; 10] = [
 
 /// Parses the tokens after the table's name. Returns `None` if the columns and the primary key stay as they are.
 pub(super) fn parse(tokens: &[Token]) -> Option<Alteration> {
-    let mut tokens = Clause(tokens.strip_suffix(&[Token::Symbol(';')]).unwrap_or(tokens));
+    let mut tokens = Clause(tokens.trim_suffix(&[Token::Symbol(';')]));
     if tokens.eat(&["WAIT"]) {
         tokens.name();
     }
@@ -91,7 +91,7 @@ pub(super) fn parse(tokens: &[Token]) -> Option<Alteration> {
     if tokens.0.iter().any(|token| token.is_keyword("PRIMARY")) {
         edits.push(ColumnEdit::PrimaryKey);
     }
-    (!edits.is_empty()).then_some(Alteration::Columns(edits))
+    if edits.is_empty() { None } else { Some(Alteration::Columns(edits)) }
 }
 
 /// Splits at the commas outside parentheses.

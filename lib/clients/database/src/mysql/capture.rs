@@ -166,7 +166,8 @@ impl Binlog {
                 .and_then(BinlogPosition::parse)
                 .is_some_and(|end| self.log.position.has_reached(&end))
             {
-                (snapshot.saw, snapshot.saw_until) = (None, None);
+                snapshot.saw = None;
+                snapshot.saw_until = None;
             }
         }
     }
@@ -217,7 +218,8 @@ impl ChangeLog for Binlog {
         if let Bounds::Exact(position, gtids) =
             Self::request(&self.log.server_info, "", "").current_bounds(&mut self.log.connection)?
         {
-            (self.log.position, self.log.gtids) = (position, gtids);
+            self.log.position = position;
+            self.log.gtids = gtids;
         }
         Ok(())
     }
@@ -242,7 +244,9 @@ impl ChangeLog for Binlog {
         if !self.options.accept_gaps
             && let Some(gap) = gaps::replica_gap(&mut self.log.connection)?
         {
-            tables.values_mut().for_each(|table| table.mark_stale(&gap.warning.message));
+            for table in tables.values_mut() {
+                table.mark_stale(&gap.warning.message);
+            }
         }
         table::list_relations(&mut self.log.connection, &self.server)
     }
@@ -318,7 +322,9 @@ impl ChangeLog for Binlog {
             self.router.add_trackers(tables, &mut self.log)?;
         }
 
-        let (started_at, was_partial, mut bytes) = (Instant::now(), self.log.is_in_transaction(), 0);
+        let started_at = Instant::now();
+        let was_partial = self.log.is_in_transaction();
+        let mut bytes = 0;
         let progress = loop {
             let is_between = self.log.is_resumable();
             let is_at_end =

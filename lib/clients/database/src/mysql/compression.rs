@@ -14,7 +14,8 @@ const EVENT_HEADER_BYTES: usize = 19;
 /// Decompresses a `MariaDB` event, or returns `None` if it is not compressed.
 pub(crate) fn decompress_event(event: &Event) -> Result<Option<Event>> {
     let header = event.header();
-    let (event_type, event_data) = (header.event_type_raw(), event.data());
+    let event_type = header.event_type_raw();
+    let event_data = event.data();
     let Some((plain_type, offset)) = locate_compressed_data(event_type, event_data) else { return Ok(None) };
     let (prefix, compressed) = offset
         .and_then(|offset| event_data.split_at_checked(offset))
@@ -24,7 +25,8 @@ pub(crate) fn decompress_event(event: &Event) -> Result<Option<Event>> {
 
 /// Returns a copy of an event with another type, and the concatenated `parts` as its data.
 pub(super) fn rebuild_event(event: &Event, event_type: u8, parts: &[&[u8]]) -> Result<Event> {
-    let (header, event_data) = (event.header(), event.data());
+    let header = event.header();
+    let event_data = event.data();
     // The data is followed by a checksum. It is not verified after this point, so zeros replace it.
     let data_bytes = parts.iter().map(|part| part.len()).sum::<usize>();
     let checksum_bytes = (header.event_size() as usize).saturating_sub(EVENT_HEADER_BYTES + event_data.len());

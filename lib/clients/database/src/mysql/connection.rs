@@ -141,9 +141,10 @@ impl Connection {
     /// Fails if the wait policy gives up.
     pub(crate) fn check_cancelled(&self) -> Result<()> {
         let reason = self.wait_policy.cancel_reason();
-        reason.map_or(Ok(()), |code| {
-            Err(Error::unavailable("the database has not answered yet").with_code(code))
-        })
+        if let Some(code) = reason {
+            return Err(Error::unavailable("the database has not answered yet").with_code(code));
+        }
+        Ok(())
     }
 
     pub(crate) fn execute(&mut self, sql: &str) -> Result<()> {

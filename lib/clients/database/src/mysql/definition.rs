@@ -128,7 +128,7 @@ fn name_after<'a>(column: &'a str, alteration: &'a Alteration) -> Option<&'a str
         match edit {
             ColumnEdit::Drop { name, .. } if is_same_name(name, column) => return None,
             ColumnEdit::Change { old_name, name, keeps_type, .. } if is_same_name(old_name, column) => {
-                return keeps_type.then_some(name);
+                return if *keeps_type { Some(name) } else { None };
             }
             _ => {}
         }

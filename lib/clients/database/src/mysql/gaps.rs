@@ -28,7 +28,9 @@ impl TableInfo {
         );
         let row = connection.query_rows(&sql)?.into_iter().next().unwrap_or_default();
         let column_text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
-        let (table_type, engine, transactions) = (column_text(0), column_text(1), column_text(2));
+        let table_type = column_text(0);
+        let engine = column_text(1);
+        let transactions = column_text(2);
         let problem = match &*table_type {
             "VIEW" | "SYSTEM VIEW" => "is a view: the log only has changes of its tables",
             "SYSTEM VERSIONED" => "is system-versioned: the log does not distinguish old rows from new ones",
@@ -84,10 +86,12 @@ pub(super) fn label_gap(connection: &mut Connection, columns: &[&Column]) -> Res
     };
     let Some(column) = columns.iter().find(is_doubtful) else { return Ok(None) };
     let setting = connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'binlog_row_metadata'")?;
-    Ok((!setting.iter().flatten().flatten().any(|value| value == "FULL")).then(|| {
-        let message = format!("if a label of {} has an emoji, changes have `?` in its place", column.name);
-        Gap::minor(message, "SET GLOBAL binlog_row_metadata = 'FULL'")
-    }))
+    if setting.iter().flatten().flatten().any(|value| value == "FULL") {
+        return Ok(None);
+    }
+
+    let message = format!("if a label of {} has an emoji, changes have `?` in its place", column.name);
+    Ok(Some(Gap::minor(message, "SET GLOBAL binlog_row_metadata = 'FULL'")))
 }
 
 /// Finds a column that each change has in a form which cannot be decoded.
@@ -100,12 +104,14 @@ pub(super) fn encoding_gap(connection: &mut Connection, columns: &[Column]) -> R
     }
     let Some(column) = columns.iter().find(|column| column.sql_type == "json") else { return Ok(None) };
     let setting = connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'binlog_row_value_options'")?;
-    Ok(setting.iter().flatten().flatten().any(|value| value == "PARTIAL_JSON").then(|| {
-        Gap::fatal(
-            format!("the log has only parts of {}", column.name),
-            "SET GLOBAL binlog_row_value_options = ''",
-        )
-    }))
+    if !setting.iter().flatten().flatten().any(|value| value == "PARTIAL_JSON") {
+        return Ok(None);
+    }
+
+    Ok(Some(Gap::fatal(
+        format!("the log has only parts of {}", column.name),
+        "SET GLOBAL binlog_row_value_options = ''",
+    )))
 }
 
 /// Finds gaps caused by `binlog-do-db` and `binlog-ignore-db`.
@@ -113,7 +119,8 @@ fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result
     let row = binlog_status(connection)?;
     let column_text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
     let lists_schema = |list: &str| list.split(',').any(|name| name.eq_ignore_ascii_case(schema));
-    let (do_db, ignore_db) = (column_text(2), column_text(3));
+    let do_db = column_text(2);
+    let ignore_db = column_text(3);
     let setting = match () {
         () if !do_db.is_empty() => format!("binlog-do-db={do_db}"),
         () if !ignore_db.is_empty() => format!("binlog-ignore-db={ignore_db}"),
@@ -152,7 +159,7 @@ pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
     let message = "the server is a replica, and its log does not have the replicated changes";
     for sql in ["SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS", "SHOW SLAVE STATUS"] {
         if let Ok(rows) = connection.query_rows(sql) {
-            return Ok((!rows.is_empty()).then(|| Gap::fatal(message, hint)));
+            return Ok(if rows.is_empty() { None } else { Some(Gap::fatal(message, hint)) });
         }
     }
     let replica_status_rows = connection
@@ -166,10 +173,12 @@ pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
     // A replication position shows that the server is or was a replica.
     let replica_position =
         connection.query_value("SELECT @@GLOBAL.gtid_slave_pos").unwrap_or_default().unwrap_or_default();
-    Ok((!replica_position.is_empty()).then(|| {
-        let message = "the server may be a replica whose log does not have the replicated changes";
-        Gap::fatal(message, "GRANT REPLICA MONITOR ON *.* to this user, so that it can be checked")
-    }))
+    if replica_position.is_empty() {
+        return Ok(None);
+    }
+
+    let message = "the server may be a replica whose log does not have the replicated changes";
+    Ok(Some(Gap::fatal(message, "GRANT REPLICA MONITOR ON *.* to this user, so that it can be checked")))
 }
 
 /// Finds the gap caused by cascading foreign keys, which the storage engine applies without logging.
@@ -182,12 +191,14 @@ pub(super) fn cascade_gap(connection: &mut Connection, schema: &str, table: &str
     }
     let ddl = show_create_table(connection, schema, table)?;
     let cascading_keys = cascading_foreign_keys(&ddl);
-    Ok((!cascading_keys.is_empty()).then(|| {
-        Gap::partial(
-            format!("some changes of {table} are not in the log: {}", cascading_keys.join("; ").replace('`', "")),
-            "delete them by statements or triggers instead of the foreign key, or use --mode snapshot; --accept-gaps continues without these changes",
-        )
-    }))
+    if cascading_keys.is_empty() {
+        return Ok(None);
+    }
+
+    Ok(Some(Gap::partial(
+        format!("some changes of {table} are not in the log: {}", cascading_keys.join("; ").replace('`', "")),
+        "delete them by statements or triggers instead of the foreign key, or use --mode snapshot; --accept-gaps continues without these changes",
+    )))
 }
 
 /// Finds the gap of a table that is part of a MERGE table, under whose name the log has the changes made through it.
@@ -227,7 +238,10 @@ pub(super) fn find_standstill(connection: &mut Connection) -> Result<Option<Stri
         };
         !connection.query_rows("SHOW REPLICA STATUS").unwrap_or_default().iter().all(is_running)
     };
-    Ok(is_stopped.then(|| "the server is a replica, and does not replicate".to_owned()))
+    if !is_stopped {
+        return Ok(None);
+    }
+    Ok(Some("the server is a replica, and does not replicate".to_owned()))
 }
 
 /// Extracts the foreign keys that modify rows from the output of `SHOW CREATE TABLE`.

@@ -48,7 +48,10 @@ impl MariadbGtidEvent {
         const HAS_COMMIT_ID: u8 = 2;
         const XA: u8 = 64 | 128;
         const START_OR_ROLLBACK_ALTER: u8 = 2 | 8;
-        let data = (event.header().event_type_raw() == MARIADB_GTID_EVENT).then(|| event.data())?;
+        if event.header().event_type_raw() != MARIADB_GTID_EVENT {
+            return None;
+        }
+        let data = event.data();
         let (sequence, data) = data.split_first_chunk()?;
         let (domain, data) = data.split_first_chunk()?;
         let (flags, data) = data.split_first()?;
@@ -119,7 +122,8 @@ impl GtidSet {
         let start = ranges.partition_point(|range| range.1.saturating_add(1) < first);
         let end = ranges.partition_point(|range| range.0 <= last.saturating_add(1)).max(start);
         for range in ranges.drain(start..end) {
-            (first, last) = (first.min(range.0), last.max(range.1));
+            first = first.min(range.0);
+            last = last.max(range.1);
         }
         ranges.insert(start, (first, last));
     }

@@ -48,7 +48,7 @@ pub(super) struct Context<'a> {
 impl History {
     pub(super) fn new(is_mariadb: bool, stored: Option<&[LogColumn]>) -> Self {
         let was_dropped = stored.is_some_and(<[_]>::is_empty);
-        let definition = stored.filter(|_| !was_dropped).map(Definition::from_stored);
+        let definition = if was_dropped { None } else { stored.map(Definition::from_stored) };
         Self { is_mariadb, definition, was_dropped, ..Self::default() }
     }
 
@@ -170,7 +170,8 @@ impl History {
 
     /// Adds what the state or the catalog knows about the logged columns, and removes hidden ones.
     fn merge_with_known(&self, logged: Vec<Column>, context: &mut Context) -> Result<Vec<Column>> {
-        let (mut catalog, mut columns) = (None, Vec::new());
+        let mut catalog = None;
+        let mut columns = Vec::new();
         for column in logged {
             let mut stored = self.definition.iter().flat_map(Definition::known_columns);
             let mut merged = stored.find_map(|known| table_map::merge(&column, known));

@@ -103,7 +103,10 @@ impl<'a> LoggedStatement<'a> {
             return Some("a statement in another character set may have changed it");
         }
         let bypasses_log = target.is_altered_by(self.text) && migration::bypasses_log(self.text);
-        bypasses_log.then_some("a migration has deleted rows, or lets later changes bypass the log")
+        if !bypasses_log {
+            return None;
+        }
+        Some("a migration has deleted rows, or lets later changes bypass the log")
     }
 }
 
@@ -155,7 +158,8 @@ impl BinlogReader {
         match self.server_info.find_start(&mut self.connection, stored)? {
             Start::Snapshot => return Ok(false),
             Start::Position(position, gtids) => {
-                (self.position, self.gtids) = (position, gtids);
+                self.position = position;
+                self.gtids = gtids;
                 self.file_identity = stored.and_then(|stored| stored.file.clone());
             }
             Start::After(gtids) => {
@@ -168,7 +172,8 @@ impl BinlogReader {
 
     /// Starts after these transactions, which all precede `end`.
     pub(super) fn seek(&mut self, gtids: GtidSet, end: BinlogPosition) {
-        (self.gtids, self.seek_end) = (Some(gtids), Some(end));
+        self.gtids = Some(gtids);
+        self.seek_end = Some(end);
     }
 
     pub(super) fn is_seeking(&self) -> bool {
@@ -177,7 +182,8 @@ impl BinlogReader {
 
     /// Closes the stream. The next read opens another at the position.
     pub(super) fn disconnect(&mut self) {
-        (self.stream, self.has_format_description) = (None, false);
+        self.stream = None;
+        self.has_format_description = false;
     }
 
     pub(super) fn end(&mut self) -> Result<BinlogPosition> {
@@ -199,7 +205,7 @@ impl BinlogReader {
             at: Some(self.position.to_text()),
             // An earlier release refuses this file identity, instead of resuming from `at`.
             file: if self.is_seeking() { Some("by GTID".into()) } else { self.file_identity.clone() },
-            server: (!self.is_seeking()).then(|| self.server_info.identity.clone()),
+            server: if self.is_seeking() { None } else { Some(self.server_info.identity.clone()) },
             transactions: self.gtids.as_ref().map(GtidSet::to_string),
             ..LogPosition::default()
         }
@@ -245,7 +251,8 @@ impl BinlogReader {
             Some(EventData::RotateEvent(rotate)) => {
                 // The first one precedes the format description, so its checksum is parsed as part of the name.
                 if self.has_format_description {
-                    (self.position.file, self.file_identity) = (rotate.name().into_owned(), None);
+                    self.position.file = rotate.name().into_owned();
+                    self.file_identity = None;
                 } else if self.is_seeking() {
                     self.position.file = resume::find_file(&mut self.connection, rotate.name_raw())?;
                 }
@@ -260,7 +267,9 @@ impl BinlogReader {
                 if u64::from(header.log_pos()) > self.position.offset =>
             {
                 self.gtids = self.gtids.take().or_else(|| self.server_info.parse_gtids(Some("")));
-                self.gtids.iter_mut().for_each(|gtids| gtids.insert_previous(&previous));
+                for gtids in &mut self.gtids {
+                    gtids.insert_previous(&previous);
+                }
             }
             Some(EventData::GtidEvent(gtid)) => {
                 let text = format!("{}:{}", data_encoding::HEXLOWER.encode(&gtid.sid()), gtid.gno());

@@ -63,7 +63,8 @@ fn scan(
     }
     // With the job's own server ID, the server would end the main stream. Tools such as mysqlbinlog use 0.
     let mut stream = connection.open_binlog(position.request(0)?.with_non_blocking(), "")?;
-    let (mut has_format_description, mut is_uncommitted_alter) = (false, false);
+    let mut has_format_description = false;
+    let mut is_uncommitted_alter = false;
     while !position.has_reached(end) {
         let Some(event) = connection.wait(stream.next())?.transpose()? else {
             return Err(Error::unavailable("the server ended the log").with_code("network"));

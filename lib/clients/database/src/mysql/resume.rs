@@ -54,7 +54,7 @@ impl ServerInfo {
     ) -> Option<GtidSet> {
         let file = super::connection::quote_literal(&position.file);
         let sql = format!("SELECT binlog_gtid_pos({file}, {})", position.offset);
-        let text = self.is_mariadb.then(|| connection.query_value(&sql).ok().flatten()).flatten();
+        let text = if self.is_mariadb { connection.query_value(&sql).ok().flatten() } else { None };
         self.parse_gtids(text.as_deref())
     }
 

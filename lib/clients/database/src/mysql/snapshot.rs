@@ -50,7 +50,9 @@ impl SnapshotRequest<'_> {
             return Ok(bounds);
         }
         // A GTID is listed after its commit, and a commit follows its write to the binlog.
-        if let Some(executed) = self.server.executed_gtids(control)?.filter(|_| self.has_key) {
+        if let Some(executed) = self.server.executed_gtids(control)?
+            && self.has_key
+        {
             reader.execute(START_TRANSACTION)?;
             return Ok(Bounds::Between(executed, current_position(control)?));
         }

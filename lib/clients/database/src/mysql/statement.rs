@@ -137,7 +137,8 @@ impl Parser<'_> {
 
     /// Consumes a table name and returns whether it names the target table.
     fn eat_table_name(&mut self) -> bool {
-        let (mut schema, mut table) = (self.target.default_schema.to_owned(), self.take_name());
+        let mut schema = self.target.default_schema.to_owned();
+        let mut table = self.take_name();
         if self.tokens.first() == Some(&Token::Symbol('.')) {
             self.skip();
             schema = std::mem::replace(&mut table, self.take_name());
@@ -230,7 +231,8 @@ impl Parser<'_> {
 
     fn parse_rename(&mut self) -> Statement {
         self.eat(&["IF", "EXISTS"]);
-        let (mut is_old_name, mut is_new_name) = (false, false);
+        let mut is_old_name = false;
+        let mut is_new_name = false;
         loop {
             is_old_name |= self.eat_table_name();
             while !self.tokens.is_empty() && !self.eat_any(&["TO"]) {

@@ -486,7 +486,7 @@ fn build_query(
 fn is_number(text: &str) -> bool {
     let (integer, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    is_digits(integer.strip_prefix('-').unwrap_or(integer)) && is_digits(fraction)
+    is_digits(integer.trim_prefix('-')) && is_digits(fraction)
 }
 
 /// Splits a table name into database and table. `a.b` is the table `b` of the database `a`; if there is none, it may

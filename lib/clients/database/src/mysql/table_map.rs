@@ -78,7 +78,8 @@ pub(super) fn for_decoding(event: &Event, map: &TableMapEvent) -> io::Result<Tab
         if matches!((map.get_column_type(index), bytes), (Ok(Some(ColumnType::MYSQL_TYPE_TIME2)), [1 | 2]))
             && let Ok([column_type, digits]) = data.get_disjoint_mut([types_offset + index, offset])
         {
-            (*column_type, *digits) = (ColumnType::MYSQL_TYPE_TIMESTAMP2 as u8, 0);
+            *column_type = ColumnType::MYSQL_TYPE_TIMESTAMP2 as u8;
+            *digits = 0;
         }
         offset += bytes.len();
     }
@@ -102,8 +103,8 @@ pub(super) fn read(
     let [mut enum_labels, mut set_labels] =
         raw_labels(map).map_err(unreadable_event_error)?.map(Vec::into_iter);
     let mut signedness = metadata.iter_signedness();
-    let (mut text_collations, mut label_collations) =
-        (metadata.iter_charset(), metadata.iter_enum_and_set_charset());
+    let mut text_collations = metadata.iter_charset();
+    let mut label_collations = metadata.iter_enum_and_set_charset();
     let mut columns = Vec::new();
     for (index, (name, column_type)) in names.iter().zip(column_types(map)?).enumerate() {
         // The lists of collations have an entry only for some types, and `MariaDB` counts geometry as text.
@@ -145,7 +146,8 @@ type RawLabels = Vec<Vec<u8>>;
 
 /// Returns the labels of the ENUM columns, and those of the SET columns.
 fn raw_labels(map: &TableMapEvent) -> io::Result<[Vec<RawLabels>; 2]> {
-    let (mut enums, mut sets) = (Vec::new(), Vec::new());
+    let mut enums = Vec::new();
+    let mut sets = Vec::new();
     for field in map.iter_optional_meta() {
         match field? {
             OptionalMetadataField::EnumStrValue(columns) => {
@@ -240,7 +242,11 @@ pub(super) fn merge(logged: &Column, known: &Column) -> Option<Column> {
     let is_same = match (&logged.value_type, &known.value_type) {
         (ValueType::Enum(left), ValueType::Enum(right)) | (ValueType::Set(left), ValueType::Set(right)) => {
             let is_same = left.iter().map(as_in_catalog).eq(right.iter().map(as_in_catalog));
-            return is_same.then(|| Column { value_type: logged.value_type.clone(), ..known.clone() });
+            return if is_same {
+                Some(Column { value_type: logged.value_type.clone(), ..known.clone() })
+            } else {
+                None
+            };
         }
         (ValueType::Text(Charset::Utf8), ValueType::Json) => logged.sql_type == known.sql_type,
         (ValueType::Bytes(Some(_)) | ValueType::Other(_), ValueType::Other(_)) => true,
@@ -251,5 +257,5 @@ pub(super) fn merge(logged: &Column, known: &Column) -> Option<Column> {
         }
         _ => true,
     };
-    is_same.then(|| known.clone())
+    if is_same { Some(known.clone()) } else { None }
 }

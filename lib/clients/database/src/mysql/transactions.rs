@@ -140,7 +140,7 @@ impl Watch {
                 },
             });
         }
-        Ok(is_fresh.then_some(transactions))
+        Ok(if is_fresh { Some(transactions) } else { None })
     }
 }
 

@@ -357,7 +357,8 @@ pub(crate) fn write_binlog_value(
 /// of hours, minutes, seconds and hundredths, in fields of 10, 6, 6 and 8 bits.
 fn write_short_time(raw: i32, digits: usize, out: &mut Vec<u8>) {
     let signed = raw ^ i32::MIN;
-    let (sign, fields) = (if signed < 0 { "-" } else { "" }, signed.unsigned_abs());
+    let sign = if signed < 0 { "-" } else { "" };
+    let fields = signed.unsigned_abs();
     let text = format!("{sign}{:02}:{:02}:{:02}", fields >> 20, fields >> 14 & 63, fields >> 8 & 63);
     json::write_string(with_fraction(text, (fields & 255) * 10_000, digits).as_bytes(), out);
 }

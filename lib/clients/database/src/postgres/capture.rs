@@ -113,7 +113,8 @@ impl SlotLog {
 
 impl ChangeLog for SlotLog {
     fn claim(&mut self, stored: Option<&LogPosition>) -> Result<LogPosition> {
-        let (name, file) = (&self.log.names.slot, Some(self.identity.clone()));
+        let name = &self.log.names.slot;
+        let file = Some(self.identity.clone());
         if stored.is_none_or(|stored| stored.file != file) && Slot::find(&self.log.catalog, name)?.is_some() {
             return Err(Error::invalid(format!("the slot {name} exists, but there is no state for it"))
                 .with_code("slot_exists")
@@ -237,7 +238,9 @@ impl ChangeLog for SlotLog {
             self.router.prepare_reports(tables, &self.log)?;
         }
 
-        let (started_at, was_partial, mut bytes) = (Instant::now(), self.log.transaction.is_open, 0);
+        let started_at = Instant::now();
+        let was_partial = self.log.transaction.is_open;
+        let mut bytes = 0;
         loop {
             match self.log.next(goal)? {
                 Event::Message(message) => {

@@ -189,7 +189,10 @@ impl Connection {
     /// Waits until the server has answered the COMMIT of [`Self::stream_and_commit`]. A pool closes a server
     /// connection whose client leaves before that.
     pub(super) fn await_commit(&self) -> Result<()> {
-        self.pending_commit.take().map_or(Ok(()), |commit| Ok(self.wait(commit)??))
+        if let Some(commit) = self.pending_commit.take() {
+            self.wait(commit)??;
+        }
+        Ok(())
     }
 
     /// Prepares a COPY in the open transaction. Dropping the statement closes it.
@@ -228,8 +231,10 @@ impl Connection {
             WHERE typtype = 'd' OR typcategory = 'A' AND typdelim = ','";
         let mut types = TypeCatalog::default();
         for row in self.query_rows(sql, &[])? {
-            let (oid, typtype, base, element): (u32, String, u32, u32) =
-                (row.get(0), row.get(1), row.get(2), row.get(3));
+            let oid: u32 = row.get(0);
+            let typtype: String = row.get(1);
+            let base: u32 = row.get(2);
+            let element: u32 = row.get(3);
             if typtype == "d" {
                 types.base_types.insert(oid, (base, row.get(4)));
             } else {
@@ -247,11 +252,10 @@ pub(super) fn local_settings(server: &Server) -> String {
     let mut sql: String = settings.map(|(name, value)| format!("SET LOCAL {name} = '{value}'; ")).collect();
     if let Some(path) = &server.search_path {
         // As in the setting itself, a name that is not in double quotes is folded to lower case.
-        let to_literal =
-            |name: &str| match name.trim().strip_prefix('"').and_then(|name| name.strip_suffix('"')) {
-                Some(name) => quote_literal(name),
-                None => quote_literal(&name.trim().to_ascii_lowercase()),
-            };
+        let to_literal = |name: &str| match name.trim().strip_circumfix('"', '"') {
+            Some(name) => quote_literal(name),
+            None => quote_literal(&name.trim().to_ascii_lowercase()),
+        };
         sql += &format!(
             "SET LOCAL search_path = {}; ",
             path.split(',').map(to_literal).collect::<Vec<_>>().join(", ")

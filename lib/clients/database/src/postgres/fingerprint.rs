@@ -72,7 +72,8 @@ pub(super) fn query(
     })?;
     let mut fingerprints = HashMap::<u32, Fingerprint>::new();
     for row in rows {
-        let (fingerprint, fact) = (fingerprints.entry(row.get(0)).or_default(), row.get::<_, String>(2));
+        let fingerprint = fingerprints.entry(row.get(0)).or_default();
+        let fact = row.get::<_, String>(2);
         match row.get(1) {
             "required" => _ = fingerprint.required.insert(fact),
             "fills" => _ = fingerprint.fills.insert(fact),
@@ -121,7 +122,10 @@ pub(super) fn find_unlogged_change(stored: &Fingerprint, current: &Fingerprint) 
     let replaced = replaced_versions(&stored.versions, &current.versions)
         .next()
         .map(|name| format!("{name} was replaced"));
-    removed.or(added).or(replaced).or_else(|| was_rewritten(stored, current).then(|| REWRITTEN.to_owned()))
+    removed
+        .or(added)
+        .or(replaced)
+        .or_else(|| if was_rewritten(stored, current) { Some(REWRITTEN.to_owned()) } else { None })
 }
 
 /// TRUNCATE and VACUUM FULL replace the files too, but leave the columns alone.
@@ -143,7 +147,7 @@ pub(super) fn differences(
     selection: &[String],
 ) -> Vec<(FindingKind, String)> {
     let is_of_selected_column = |fact: &str| {
-        let column = fact.strip_prefix("the expression of ").unwrap_or(fact).strip_prefix("the column ");
+        let column = fact.trim_prefix("the expression of ").strip_prefix("the column ");
         let is_named =
             |text: &str| selection.iter().any(|name| text == name || text.starts_with(&format!("{name} ")));
         column.is_some_and(|text| selection.is_empty() || is_named(text))

@@ -186,7 +186,9 @@ impl Session {
             JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1";
         let rows = self.0.query_rows(sql, &[&relation.oid])?;
         let row = rows.first().ok_or_else(|| Error::no_such_table(name, &[]))?;
-        let (schema, table, is_partitioned) = (row.get(0), row.get(1), row.get(2));
+        let schema = row.get(0);
+        let table = row.get(1);
+        let is_partitioned = row.get(2);
         let rows = self.0.query_rows(COLUMNS_QUERY, &[&relation.oid])?;
         let money_type = if rows.iter().any(|row| row.get::<_, u32>(2) == MONEY_OID) {
             self.money_type()?
@@ -280,7 +282,7 @@ const COLUMNS_QUERY: &str = "WITH RECURSIVE made AS (
 
 /// Decodes a type OID and its modifier. A modifier of -1 means no limit.
 fn decode_type(oid: u32, modifier: i32) -> ValueType {
-    let type_limit = u32::try_from(modifier - 4).ok().filter(|_| modifier >= 4);
+    let type_limit = if modifier >= 4 { u32::try_from(modifier - 4).ok() } else { None };
     // An interval's modifier has its units in the upper 16 bits.
     let digits = u8::try_from(modifier & 0xffff).ok().filter(|digits| *digits <= 6).unwrap_or(6);
     match oid {

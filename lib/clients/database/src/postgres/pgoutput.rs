@@ -93,7 +93,9 @@ impl<'a> Decoder<'a> {
             b'R' => Message::Relation(self.relation()?),
             b'I' => {
                 let oid = self.read_u32()?;
-                (self.read_u8()? == b'N').then_some(())?;
+                if self.read_u8()? != b'N' {
+                    return None;
+                }
                 Message::Insert(oid, self.tuple()?)
             }
             b'U' => {
@@ -104,7 +106,9 @@ impl<'a> Decoder<'a> {
                     old_tuple = Some(self.old_tuple(tag)?);
                     tag = self.read_u8()?;
                 }
-                (tag == b'N').then_some(())?;
+                if tag != b'N' {
+                    return None;
+                }
                 Message::Update(oid, old_tuple, self.tuple()?)
             }
             b'D' => {
@@ -119,7 +123,9 @@ impl<'a> Decoder<'a> {
             }
             b'Y' => {
                 // For a domain, the names are those of its base type. An empty schema is `pg_catalog`.
-                let (oid, schema, name) = (self.read_u32()?, self.read_cstring()?, self.read_cstring()?);
+                let oid = self.read_u32()?;
+                let schema = self.read_cstring()?;
+                let name = self.read_cstring()?;
                 if schema.is_empty() { Message::Domain(oid, name) } else { Message::Other }
             }
             b'O' | b'M' => Message::Other,
@@ -128,12 +134,15 @@ impl<'a> Decoder<'a> {
     }
 
     fn relation(&mut self) -> Option<Relation> {
-        let (oid, schema, name) = (self.read_u32()?, self.read_cstring()?, self.read_cstring()?);
+        let oid = self.read_u32()?;
+        let schema = self.read_cstring()?;
+        let name = self.read_cstring()?;
         let has_full_identity = self.read_u8()? == b'f';
         let read_column = |decoder: &mut Self| {
             let is_key = decoder.read_u8()? & 1 == 1;
-            let (name, oid, modifier) =
-                (decoder.read_cstring()?, decoder.read_u32()?, decoder.read_u32()?.cast_signed());
+            let name = decoder.read_cstring()?;
+            let oid = decoder.read_u32()?;
+            let modifier = decoder.read_u32()?.cast_signed();
             Some(RelationColumn { is_key, name, oid, modifier })
         };
         let column_count = self.read_u16()?;

@@ -86,7 +86,9 @@ pub(crate) fn check_coverage(
         return Err(publication_error(identity.explain(format!("no publication `{publication}`")))
             .with_hint(identity.hint(&format!("CREATE PUBLICATION {quoted_name} FOR TABLE {table_name}"))));
     };
-    let (settings, version, has_schemas): (String, i32, bool) = (row.get(0), row.get(1), row.get(2));
+    let settings: String = row.get(0);
+    let version: i32 = row.get(1);
+    let has_schemas: bool = row.get(2);
     let settings: Value = serde_json::from_str(&settings).unwrap_or_default();
     let listed_tables = published_tables(connection, publication, partitions)?;
     let is_listed = |partition: &Partition| listed_tables.iter().any(|entry| entry.name() == partition.name);
@@ -218,7 +220,10 @@ fn filter_gaps(
         gaps.push(Gap::fatal(message, hint));
     }
     let publishes_old_rows = settings["pubupdate"] == true || settings["pubdelete"] == true;
-    if let Some(remedy) = identity.remedy().filter(|_| publishes_old_rows && !identity.missing.is_empty()) {
+    if let Some(remedy) = identity.remedy()
+        && publishes_old_rows
+        && !identity.missing.is_empty()
+    {
         let message = format!(
             "{} is published without a replica identity, so PostgreSQL refuses its updates and deletes",
             identity.missing.join(", ")

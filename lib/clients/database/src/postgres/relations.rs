@@ -70,12 +70,14 @@ impl Relations {
             .map(|column| (&column.name, Some(self.types.sink_type(column.oid, column.modifier))));
         let source_columns = column_types::describe(sink_columns, &[]);
         let columns = relation.columns.iter().map(|column| {
-            self.is_selected(&column.name).then(|| {
+            if self.is_selected(&column.name) {
                 let mut prefix = Vec::new();
                 json::write_string(column.name.as_bytes(), &mut prefix);
                 prefix.push(b':');
-                (prefix, self.types.json_type(column.oid))
-            })
+                Some((prefix, self.types.json_type(column.oid)))
+            } else {
+                None
+            }
         });
         let columns: Vec<_> = columns.collect();
         let json_columns =
@@ -100,7 +102,9 @@ impl Relations {
             return Ok(false);
         }
         self.catalog_key = catalog_key;
-        self.writers.values_mut().for_each(|writer| self.catalog_key.apply_to(writer));
+        for writer in self.writers.values_mut() {
+            self.catalog_key.apply_to(writer);
+        }
         Ok(true)
     }
 
@@ -144,7 +148,7 @@ impl CatalogKey {
         Ok(Self {
             is_deferrable: deferrable_keys.iter().any(|row| is_same_key(&row.get::<_, Vec<String>>(0), &key)),
             primary_columns: table::unique_key(connection, table, columns, false)?,
-            columns: (!columns.is_empty()).then_some(key),
+            columns: if columns.is_empty() { None } else { Some(key) },
         })
     }
 
@@ -161,7 +165,13 @@ impl CatalogKey {
             |key: &&Vec<String>| key.iter().all(|name| columns.iter().any(|column| column.name == *name));
         let key = match self.columns.as_ref().filter(existed) {
             Some(key) if identity.is_empty() || is_same_key(key, &identity) => Some(key.clone()),
-            _ => (!identity.is_empty()).then_some(identity),
+            _ => {
+                if identity.is_empty() {
+                    None
+                } else {
+                    Some(identity)
+                }
+            }
         };
         writer.has_known_key = key.is_some();
         let is_selected = |name: &String| writer.source_columns.type_of(name).is_some();

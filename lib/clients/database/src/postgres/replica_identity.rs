@@ -48,7 +48,7 @@ impl ReplicaIdentity {
         }
         let statements: Vec<_> =
             self.missing.iter().map(|table| format!("ALTER TABLE {table} REPLICA IDENTITY FULL")).collect();
-        (!statements.is_empty()).then(|| statements.join("; "))
+        if statements.is_empty() { None } else { Some(statements.join("; ")) }
     }
 
     /// Returns the hint for a statement that publishes the table.

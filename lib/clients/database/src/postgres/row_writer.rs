@@ -29,13 +29,14 @@ pub(super) struct RowWriter {
 impl RowWriter {
     /// Returns a row with its key. Unchanged TOAST values are taken from `before`.
     pub(super) fn keyed_row(&self, tuple: &Tuple, before: Option<&Tuple>) -> Row {
-        let (mut key, mut json) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut json = Vec::new();
         self.write(tuple, false, before, &mut json);
         let mut json_nulls = Vec::new();
         self.write_json_nulls(tuple, before, &mut json_nulls);
         for (index, (value, column)) in tuple.iter().zip(&self.relation.columns).enumerate() {
             let old_value =
-                before.and_then(|before| before.get(index)).filter(|_| *value == Value::Unchanged);
+                if *value == Value::Unchanged { before.and_then(|before| before.get(index)) } else { None };
             if let Value::Text(text) = old_value.unwrap_or(value)
                 && self.source_columns.key.contains(&column.name)
             {

@@ -120,7 +120,9 @@ impl Reader {
         let table = find_table(&connection, &options.table)?;
         lock_unchanged(&connection, &table)?;
         let warnings = row_security_warnings(&connection, &table)?;
-        if let Some(Warning { message, hint }) = warnings.first().filter(|_| options.needs_all_rows) {
+        if options.needs_all_rows
+            && let Some(Warning { message, hint }) = warnings.first()
+        {
             return Err(Error::invalid(message).with_hint(hint));
         }
         let backend_pid =

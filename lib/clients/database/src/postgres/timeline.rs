@@ -51,7 +51,8 @@ pub(super) fn resume_lsn(
     slot::begin_peek(connection)?;
     let stream = connection.stream_and_commit(&slot::peek_query(names, Some(last_lsn + 1), None))?;
     let mut stream = Box::pin(stream.map_err(|error| map_slot_error(error, &names.slot))?);
-    let (mut is_last, mut end) = (false, None);
+    let mut is_last = false;
+    let mut end = None;
     while let Some(row) = connection.wait(stream.next())? {
         match pgoutput::parse(row.map_err(|error| map_slot_error(error, &names.slot))?.get(0))? {
             Message::Begin { commit_lsn, commit_time_us, .. } => {

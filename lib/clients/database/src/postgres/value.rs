@@ -143,7 +143,7 @@ fn is_readable(json: &[u8]) -> bool {
 
 /// Writes a `bytea` in hex format, such as `\x00ff`, as base64.
 fn write_bytea(text: &[u8], out: &mut Vec<u8>) {
-    let digits = text.strip_prefix(b"\\x").unwrap_or(text);
+    let digits = text.trim_prefix(b"\\x");
     match data_encoding::HEXLOWER_PERMISSIVE.decode(digits) {
         Ok(bytes) => json::write_base64(&bytes, out),
         Err(_) => json::write_text_or_bytes(text, out),
@@ -228,7 +228,7 @@ fn write_array(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) -> Option<(
             }
         }
     }
-    unparsed_text.is_empty().then_some(())
+    if unparsed_text.is_empty() { Some(()) } else { None }
 }
 
 /// Writes a non-null field of COPY's text format as JSON.

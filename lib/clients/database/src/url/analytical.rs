@@ -37,7 +37,9 @@ fn parse(
     }
     let port = default_port(&server);
     if !has_port {
-        server.hosts.iter_mut().for_each(|host| host.port = port);
+        for host in &mut server.hosts {
+            host.port = port;
+        }
     }
     Ok(ParsedUrl { url: to_url(server), ..parsed })
 }

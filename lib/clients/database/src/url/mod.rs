@@ -160,7 +160,10 @@ impl fmt::Display for Url {
                 '?'
             }
         };
-        server.schemas().map_or(Ok(()), |schemas| write!(f, "{separator}search_path={schemas}"))
+        if let Some(schemas) = server.schemas() {
+            write!(f, "{separator}search_path={schemas}")?;
+        }
+        Ok(())
     }
 }
 
@@ -179,7 +182,10 @@ impl fmt::Debug for Environment {
 /// Returns the warning for parameters that tune other drivers.
 fn ignored_warning(names: &[String]) -> Option<Warning> {
     let message = format!("these parameters of the URL have no effect here: {}", names.join(", "));
-    (!names.is_empty()).then(|| Warning::new(message, "remove them from the URL"))
+    if names.is_empty() {
+        return None;
+    }
+    Some(Warning::new(message, "remove them from the URL"))
 }
 
 /// Returns the warning for a connection to another machine that accepts any certificate. `parameters` are
@@ -191,7 +197,9 @@ fn unverified_warning(server: &Server, parameters: &str) -> Option<Warning> {
             server.channel_binding == ChannelBinding::Require
         }
     };
-    (!is_verified && !server.hosts.iter().all(Host::is_local)).then(|| {
-        Warning::new("with this TLS mode, the database server is not verified", format!("use {parameters}"))
-    })
+    if is_verified || server.hosts.iter().all(Host::is_local) {
+        return None;
+    }
+
+    Some(Warning::new("with this TLS mode, the database server is not verified", format!("use {parameters}")))
 }

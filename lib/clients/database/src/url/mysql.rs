@@ -91,8 +91,11 @@ pub(super) fn parse(text: &str, is_jdbc: bool, is_mariadb: bool) -> Result<Parse
         [("sequential", false), ("failover", false), ("replication", false), ("loadbalance", true)];
     let mut server = Server::new(String::new(), Vec::new(), String::new());
     server.is_load_balanced = choose("the word after the scheme", policy, &policies)?;
-    let (mut hosts, mut ports, mut socket) = (String::new(), String::new(), None);
-    let (mut tls, mut ignored) = (TlsParameters::default(), Vec::new());
+    let mut hosts = String::new();
+    let mut ports = String::new();
+    let mut socket = None;
+    let mut tls = TlsParameters::default();
+    let mut ignored = Vec::new();
     for (name, value) in syntax::split_url(text, is_jdbc && !is_mariadb)? {
         match &*name.to_ascii_lowercase().replace(['-', '_'], "") {
             "user" => server.user = value,
@@ -132,7 +135,8 @@ pub(super) fn parse(text: &str, is_jdbc: bool, is_mariadb: bool) -> Result<Parse
     let ports = syntax::parse_ports(&ports, names.len(), 3306)?;
     let hosts = names.into_iter().zip(ports).map(|(name, port)| Host::new(name.to_owned(), port)).collect();
     let defaults = Server::new(String::new(), hosts, String::new());
-    (server.hosts, server.tls) = (defaults.hosts, defaults.tls);
+    server.hosts = defaults.hosts;
+    server.tls = defaults.tls;
     tls.apply(&mut server, &mut ignored)?;
     let unverified =
         super::unverified_warning(&server, "ssl-mode=VERIFY_IDENTITY, with ssl-ca=FILE for a private CA");
@@ -144,7 +148,8 @@ impl TlsParameters {
     /// Sets the parameter `name`, whose normalized form is `key`.
     fn set(&mut self, key: &str, name: &str, value: &str, is_mariadb_jdbc: bool) -> Result<(), String> {
         let path = || Some(PathBuf::from(value.trim_matches(['(', ')'])));
-        let mode_if_true = |mode| parse_bool(name, value).map(|is_true| is_true.then_some(mode));
+        let mode_if_true =
+            |mode| parse_bool(name, value).map(|is_true| if is_true { Some(mode) } else { None });
         match key {
             "sslmode" => self.mode = Some(choose(name, &value.replace('-', "_"), &TLS_MODES)?),
             "tls" | "ssl" => self.switch_mode = Some(choose(name, &value.replace(' ', ""), &TLS_SWITCHES)?),
@@ -162,12 +167,13 @@ impl TlsParameters {
             }
             "sslaccept" => {
                 let modes = [("strict", TlsMode::VerifyFull), ("accept_invalid_certs", TlsMode::Require)];
-                (self.switch_mode, self.is_prisma) = (Some(choose(name, value, &modes)?), true);
+                self.switch_mode = Some(choose(name, value, &modes)?);
+                self.is_prisma = true;
             }
             "sslca" => (self.ca_file, self.ca_mode) = (path(), Some(TlsMode::VerifyCa)),
             "sslrootcert" | "serversslcert" => {
-                (self.ca_file, self.ca_mode) =
-                    (path().filter(|_| value != "system"), Some(TlsMode::VerifyFull));
+                self.ca_file = if value == "system" { None } else { path() };
+                self.ca_mode = Some(TlsMode::VerifyFull);
             }
             "sslcert" => self.certificate = path(),
             "sslkey" => self.key = path(),

@@ -154,7 +154,7 @@ pub(super) fn parse(
     let has_password = explicit.get("password").is_some();
     let is_complete = ["user", "host", "dbname"].iter().all(|keyword| explicit.get(keyword).is_some());
     let variable = |name: &str| environment.variables.get(name).filter(|value| !value.is_empty());
-    let default_service = variable("PGSERVICE").filter(|_| !is_complete).map(String::as_str);
+    let default_service = if is_complete { None } else { variable("PGSERVICE").map(String::as_str) };
     if let Some(name) = explicit.get("service").or(default_service) {
         let service = libpq_files::read_service(name, environment)?;
         let mut merged = Settings::from_parameters(service, false, &mut ignored)?;
@@ -193,7 +193,9 @@ pub(super) fn parse(
         ));
     }
     let password_file = settings.path("passfile").or_else(|| existing_home_file(environment, ".pgpass"));
-    if let Some(path) = password_file.filter(|_| server.password.is_none()) {
+    if server.password.is_none()
+        && let Some(path) = password_file
+    {
         warnings.extend(libpq_files::apply_password_file(&path, &mut server).err());
     }
     Ok(ParsedUrl { url: Url::Postgres(server), has_password, warnings })
@@ -217,7 +219,8 @@ impl Settings {
     ) -> Result<Self, String> {
         let mut settings = Self::default();
         // An explicit `sslmode` has priority over the parameters that only imply one.
-        let (mut implied_mode, mut factory_mode) = (None, None);
+        let mut implied_mode = None;
+        let mut factory_mode = None;
         for (name, value) in parameters {
             let (keyword, value) = match (&*name, &*value) {
                 ("ssl" | "requiressl", _) => {
@@ -326,8 +329,11 @@ impl Settings {
             interval: self.seconds("keepalives_interval")?.unwrap_or(default.interval),
             count: self.positive("keepalives_count")?.unwrap_or(default.count),
         };
-        server.keepalive =
-            (self.get("keepalives").is_none() || self.positive("keepalives")?.is_some()).then_some(keepalive);
+        server.keepalive = if self.get("keepalives").is_none() || self.positive("keepalives")?.is_some() {
+            Some(keepalive)
+        } else {
+            None
+        };
         self.apply_tls(&mut server, complete_url, environment)?;
         Ok(server)
     }
@@ -350,7 +356,8 @@ impl Settings {
         let list = |keyword: &str| -> Vec<&str> {
             self.get(keyword).map_or(Vec::new(), |text| text.split(',').collect())
         };
-        let (names, addresses) = (list("host"), list("hostaddr"));
+        let names = list("host");
+        let addresses = list("hostaddr");
         if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
             return Err(format!("{} values of hostaddr do not match {} hosts", addresses.len(), names.len()));
         }
@@ -423,10 +430,11 @@ impl Settings {
         let file = |keyword: &str, default: &str| {
             self.path(keyword).or_else(|| existing_home_file(environment, &format!(".postgresql/{default}")))
         };
-        let ca_file = file("sslrootcert", "root.crt").filter(|_| self.get("sslrootcert") != Some("system"));
+        let ca_file =
+            if self.get("sslrootcert") == Some("system") { None } else { file("sslrootcert", "root.crt") };
         let sends_certificate =
             self.choice("sslcertmode", &[("allow", true), ("disable", false)])?.unwrap_or(true);
-        let certificate = file("sslcert", "postgresql.crt").filter(|_| sends_certificate);
+        let certificate = if sends_certificate { file("sslcert", "postgresql.crt") } else { None };
         // Without a key file, the key must be in the certificate's file.
         let identity =
             certificate.map(|path| (path.clone(), file("sslkey", "postgresql.key").unwrap_or(path)));

@@ -206,13 +206,16 @@ impl Server {
 
 impl Tls {
     pub(super) fn set_mode(&mut self, mode: TlsMode) {
-        (self.mode, self.is_default) = (mode, false);
+        self.mode = mode;
+        self.is_default = false;
     }
 
     /// Returns the ways to connect to a host, in order. `None` is a connection without TLS.
     pub(crate) fn attempts(&self, host: &Host) -> Vec<Option<&TlsFiles>> {
+        if host.is_socket() {
+            return vec![None];
+        }
         match self.mode {
-            _ if host.is_socket() => vec![None],
             TlsMode::Disable => vec![None],
             TlsMode::Allow => vec![None, Some(&self.files)],
             TlsMode::Prefer => vec![Some(&self.files), None],

@@ -51,7 +51,7 @@ fn split_user_info(text: &str) -> (&str, &str) {
 
 /// Splits `[HOST][:[PORT]]`. A missing part is empty.
 fn split_host(text: &str) -> Result<(String, String), String> {
-    let text = text.strip_suffix(':').unwrap_or(text);
+    let text = text.trim_suffix(':');
     if text.is_empty() {
         return Ok(Default::default());
     }
@@ -88,7 +88,8 @@ pub(super) fn split_keywords(text: &str) -> Result<Parameters, String> {
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let (name, after) = rest.split_once('=').ok_or(syntax_error)?;
-        let (name, after) = (name.trim_end(), after.trim_start());
+        let name = name.trim_end();
+        let after = after.trim_start();
         if name.contains(char::is_whitespace) {
             return Err(syntax_error.into());
         }
@@ -122,7 +123,8 @@ pub(super) fn split_options(text: &str) -> Parameters {
 /// Unescapes text up to the first delimiter that has no backslash. Also returns the text after the delimiter,
 /// if there is one.
 pub(super) fn read_until(text: &str, is_delimiter: impl Fn(char) -> bool) -> (String, Option<&str>) {
-    let (mut value, mut chars) = (String::new(), text.chars());
+    let mut value = String::new();
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match c {
             '\\' => value.push(chars.next().unwrap_or(c)),

@@ -54,7 +54,9 @@ fn elements<F: ReadAt + ?Sized>(file: &F, page: &Page) -> Result<Vec<Element>, C
 fn leaf_pages<F: ReadAt + ?Sized>(file: &F, meta: Meta, root: u64) -> Result<Vec<Page>, CheckError> {
     // Without this bound, a page number from a damaged file could overflow its offset.
     let pages = meta.pages.min(u64::MAX / meta.page_bytes / 2);
-    let (mut stack, mut visited, mut leaves) = (vec![root], HashSet::new(), Vec::new());
+    let mut stack = vec![root];
+    let mut visited = HashSet::new();
+    let mut leaves = Vec::new();
     while let Some(number) = stack.pop() {
         if !visited.insert(number) {
             return Err(CheckError::Page { page: number, reason: "it is referenced twice" });

@@ -160,7 +160,8 @@ impl Page {
         offset: u64,
         length: u32,
     ) -> Result<Vec<u8>, CheckError> {
-        let (start, length) = (usize::try_from(offset).unwrap_or(usize::MAX), length as usize);
+        let start = usize::try_from(offset).unwrap_or(usize::MAX);
+        let length = length as usize;
         if let Some(cached) = self.bytes.get(start..).and_then(|rest| rest.get(..length)) {
             return Ok(cached.to_vec());
         }

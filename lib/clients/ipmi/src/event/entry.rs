@@ -59,7 +59,7 @@ impl SelEntry {
         let [id_low, id_high, record_type, record_body @ ..] = bytes;
         let [t0, t1, t2, t3, record_body @ ..] = record_body;
         let time = u32::from_le_bytes([*t0, *t1, *t2, *t3]);
-        let time = (MIN_ABSOLUTE_TIMESTAMP..u32::MAX).contains(&time).then_some(time);
+        let time = if (MIN_ABSOLUTE_TIMESTAMP..u32::MAX).contains(&time) { Some(time) } else { None };
         let id = u16::from_le_bytes([*id_low, *id_high]);
         match record_type {
             0xe0.. => Self {

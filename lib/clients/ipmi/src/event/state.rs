@@ -34,7 +34,7 @@ pub fn lookup_state(sensor_type: u8, event_type: u8, offset: u8) -> Option<Senso
     // "State asserted" is a warning for sensor types 0x01 to 0x0d, which measure something. For other types
     // its severity is unknown.
     let is_severity_unknown = event_type == 0x03 && !(0x01..=0x0d).contains(&sensor_type);
-    Some(SensorState { name, health: (!is_severity_unknown).then_some(health) })
+    Some(SensorState { name, health: if is_severity_unknown { None } else { Some(health) } })
 }
 
 fn generic_states(event_type: u8) -> StateTable {

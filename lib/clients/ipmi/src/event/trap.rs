@@ -63,7 +63,7 @@ impl Trap {
         let has_guid = guid.iter().any(|&octet| octet != 0) && guid.iter().any(|&octet| octet != 0xff);
         Ok(Self {
             event: Event::from_trap_number(specific),
-            guid: has_guid.then(|| format_uuid(guid)),
+            guid: if has_guid { Some(format_uuid(guid)) } else { None },
             sequence: u16_at(16),
             time: unix_time(u32_at(18), u16_at(22)),
             severity: match fixed_fields[26] {
@@ -102,7 +102,10 @@ impl Trap {
 fn unix_time(local: u32, utc_offset_minutes: u16) -> Option<i64> {
     let offset_minutes =
         if utc_offset_minutes == u16::MAX { 0 } else { i64::from(utc_offset_minutes.cast_signed()) };
-    (local != 0).then(|| PET_EPOCH + i64::from(local) - 60 * offset_minutes)
+    if local == 0 {
+        return None;
+    }
+    Some(PET_EPOCH + i64::from(local) - 60 * offset_minutes)
 }
 
 fn format_uuid(octets: &[u8]) -> String {

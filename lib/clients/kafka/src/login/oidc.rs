@@ -48,7 +48,9 @@ impl TokenEndpoint {
             let value = settings.get(name).copied().filter(|value| !value.is_empty());
             value.ok_or_else(|| invalid(format!("OAUTHBEARER needs {name}")))
         };
-        let (url, id, secret) = (required(URL)?, required(CLIENT_ID)?, required(CLIENT_SECRET)?);
+        let url = required(URL)?;
+        let id = required(CLIENT_ID)?;
+        let secret = required(CLIENT_SECRET)?;
         for (name, supported) in [(METHOD, "oidc"), (GRANT_TYPE, "client_credentials")] {
             if settings.get(name).is_some_and(|value| !value.eq_ignore_ascii_case(supported)) {
                 return Err(invalid(format!("{name} can only be {supported}")));
@@ -81,7 +83,8 @@ impl TokenEndpoint {
         let context = format!("requesting a token from {}", self.request.url());
         let response = response.map_err(|error| {
             let is_refused = matches!(error, http_client::Error::Status { status: 400 | 401 | 403, .. });
-            let hint = is_refused.then(|| format!("check {CLIENT_ID}, its secret and the scope"));
+            let hint =
+                if is_refused { Some(format!("check {CLIENT_ID}, its secret and the scope")) } else { None };
             let failure = FailureReason::new(error.code(), error.kind(), format!("{context}: {error}"));
             FailureReason { hint: hint.or_else(|| error.hint()), ..failure }
         })?;

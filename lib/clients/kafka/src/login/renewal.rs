@@ -70,7 +70,9 @@ impl Login {
         thread::spawn(move || {
             let retry = Retry::new(RETRY_DELAYS.0, RETRY_DELAYS.1).max_attempts(FIRST_TOKEN_ATTEMPTS);
             let login = retry.timeout(timeout).run(&fetch).map(|token| {
-                let (clients, failure, last_lapse) = (BTreeMap::new(), None, None);
+                let clients = BTreeMap::new();
+                let failure = None;
+                let last_lapse = None;
                 let state = LoginState { token, extensions, clients, next_client_id: 0, failure, last_lapse };
                 Self(Arc::new(Mutex::new(state)))
             });
@@ -141,14 +143,19 @@ impl Login {
 
 impl LoginState {
     fn current_lapse(&self) -> Option<FailureReason> {
-        (self.token.expires_at <= SystemTime::now()).then(|| match &self.failure {
-            Some(failure) => {
-                FailureReason { message: format!("the token has expired: {failure}"), ..failure.clone() }
-            }
-            None => {
-                FailureReason::unavailable("timeout", "the token has expired, and no new one came in time")
-            }
-        })
+        if self.token.expires_at <= SystemTime::now() {
+            Some(match &self.failure {
+                Some(failure) => {
+                    FailureReason { message: format!("the token has expired: {failure}"), ..failure.clone() }
+                }
+                None => FailureReason::unavailable(
+                    "timeout",
+                    "the token has expired, and no new one came in time",
+                ),
+            })
+        } else {
+            None
+        }
     }
 
     fn replace_token(&mut self, token: Token) {
@@ -156,7 +163,8 @@ impl LoginState {
             self.last_lapse =
                 Some((Instant::now(), FailureReason::unavailable(failure.code, failure.message)));
         }
-        (self.token, self.failure) = (token, None);
+        self.token = token;
+        self.failure = None;
         for set_token in self.clients.values() {
             if let Err(error) = set_token(&self.token, &self.extensions) {
                 self.failure = Some(FailureReason::invalid("garbled", error.to_string()));

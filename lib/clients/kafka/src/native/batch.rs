@@ -122,7 +122,10 @@ unsafe fn partition_of(message: NonNull<c::rd_kafka_message_t>) -> Option<TopicP
     // SAFETY: a message keeps its topic alive, if it has one.
     unsafe {
         let c::rd_kafka_message_t { rkt, partition, .. } = *message.as_ptr();
-        (!rkt.is_null())
-            .then(|| TopicPartition { topic: string_from_c(c::rd_kafka_topic_name(rkt)), partition })
+        if rkt.is_null() {
+            None
+        } else {
+            Some(TopicPartition { topic: string_from_c(c::rd_kafka_topic_name(rkt)), partition })
+        }
     }
 }

@@ -73,7 +73,9 @@ fn first_offset() -> BTreeMap<TopicPartition, CommittedOffset> {
 /// Returns a producer whose transaction waits for a group coordinator that is down.
 fn stuck_producer(brokers: &MockCluster<'_, DefaultProducerContext>, has_sent: bool) -> Producer {
     brokers.create_topic("V", 8, 1).unwrap();
-    (0..8).for_each(|partition| brokers.partition_leader("V", partition, Some(1)).unwrap());
+    for partition in 0..8 {
+        brokers.partition_leader("V", partition, Some(1)).unwrap();
+    }
     brokers.coordinator(MockCoordinator::Transaction("t".to_owned()), 1).unwrap();
     brokers.coordinator(MockCoordinator::Group("g".to_owned()), 2).unwrap();
     brokers.broker_down(2).unwrap();
@@ -171,7 +173,9 @@ fn a_transaction_timeout_is_not_a_takeover() {
 #[test]
 fn an_unreported_offset_does_not_become_the_first() {
     let mut delivered_offsets = DeliveredOffsets::default();
-    [-1001, 7, 8, -1001].into_iter().for_each(|offset| delivered_offsets.add("V", 0, offset));
+    for offset in [-1001, 7, 8, -1001] {
+        delivered_offsets.add("V", 0, offset);
+    }
     let range = OffsetRange { first: 7, last: 8, count: 4 };
     assert_eq!(delivered_offsets.ranges().collect::<Vec<_>>(), [(TopicPartition::new("V", 0), range)]);
 }

@@ -94,10 +94,12 @@ impl MockRegistry {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let state = Arc::new(Mutex::new(RegistryState::default()));
-        let (shared_state, fault) = (Arc::clone(&state), Arc::new(fault));
+        let shared_state = Arc::clone(&state);
+        let fault = Arc::new(fault);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (state, fault) = (Arc::clone(&shared_state), Arc::clone(&fault));
+                let state = Arc::clone(&shared_state);
+                let fault = Arc::clone(&fault);
                 thread::spawn(move || serve(stream, &state, &*fault));
             }
         });
@@ -143,10 +145,11 @@ fn serve(
             }
         }
         let mut request_line_parts = head.split(' ');
-        let (method, target) =
-            (request_line_parts.next().unwrap().to_owned(), request_line_parts.next().unwrap().to_owned());
+        let method = request_line_parts.next().unwrap().to_owned();
+        let target = request_line_parts.next().unwrap().to_owned();
         let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-        let (path, query) = (path.to_owned(), query.to_owned());
+        let path = path.to_owned();
+        let query = query.to_owned();
         let mut request = MockRequest { method, path, query, head, unread_bytes: 0, stream };
         request.unread_bytes = request.header("content-length").map_or(0, |length| length.parse().unwrap());
         let reply = {
@@ -166,7 +169,9 @@ fn serve(
                 if !headers.iter().any(|(name, _)| *name == "content-length") {
                     response_head += &format!("content-length: {}\r\n", body.len());
                 }
-                headers.iter().for_each(|(name, value)| response_head += &format!("{name}: {value}\r\n"));
+                for (name, value) in &headers {
+                    response_head += &format!("{name}: {value}\r\n");
+                }
                 let body = if is_head { &[] } else { &*body };
                 let write_result = writer.write_all(&[response_head.as_bytes(), b"\r\n", body].concat());
                 if write_result.is_err() {

@@ -8,7 +8,7 @@ pub(crate) fn source(name: &str) -> Option<String> {
         "confluent/type/decimal.proto" | "confluent/types/decimal.proto" => {
             ("confluent.type", message("Decimal", "bytes value, uint32 precision, int32 scale"))
         }
-        _ => ("google.type", google_type(name.strip_prefix("google/type/")?.strip_suffix(".proto")?)?),
+        _ => ("google.type", google_type(name.strip_circumfix("google/type/", ".proto")?)?),
     };
     Some(format!("syntax = 'proto3'; package {package}; {definitions}"))
 }

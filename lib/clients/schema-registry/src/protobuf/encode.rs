@@ -76,8 +76,8 @@ fn to_plain_message(descriptor: &MessageDescriptor, json: Json) -> Result<Dynami
 fn to_field(field: &FieldDescriptor, json: Json) -> Result<Value, ValueError> {
     match field.kind() {
         Kind::Message(entry) if field.is_map() => {
-            let (key_kind, value_kind) =
-                (entry.map_entry_key_field().kind(), entry.map_entry_value_field().kind());
+            let key_kind = entry.map_entry_key_field().kind();
+            let value_kind = entry.map_entry_value_field().kind();
             let entries = parse::fields(json)?.into_iter().map(|(name, json)| {
                 let key = to_scalar(&key_kind, &name).and_then(Value::into_map_key);
                 let key = key

@@ -90,7 +90,7 @@ impl Schema {
     pub fn find_message(&self, name: &str) -> Option<Vec<usize>> {
         let package_prefix = format!("{}.", self.file.package_name());
         let mut candidates: Vec<MessageDescriptor> = self.file.messages().collect();
-        let indexes = name.strip_prefix(&package_prefix).unwrap_or(name).split('.').map(|part| {
+        let indexes = name.trim_prefix(&package_prefix).split('.').map(|part| {
             let index = candidates.iter().position(|message| message.name() == part)?;
             candidates = self.nested_messages(&candidates[index]).collect();
             Some(index)

@@ -107,8 +107,8 @@ impl UserSession {
         let elapsed = u32::try_from(self.clock.received_at.elapsed().as_secs()).unwrap_or(u32::MAX);
         header.engine_id.clone_from(&self.engine_id);
         header.user = self.login.name.clone().into_bytes();
-        (header.engine_boots, header.engine_time) =
-            (self.clock.boots, self.clock.time.saturating_add(elapsed));
+        header.engine_boots = self.clock.boots;
+        header.engine_time = self.clock.time.saturating_add(elapsed);
         let scoped_pdu = ScopedPdu {
             context_engine_id: self.engine_id.clone(),
             context_name: self.context.clone(),

@@ -75,7 +75,8 @@ impl Transport {
         self.request_count += 1;
         self.request_id = self.request_id.checked_add(1).unwrap_or(1);
         request.request_id = self.request_id;
-        let (mut resyncs, mut last_error) = (0, None);
+        let mut resyncs = 0;
+        let mut last_error = None;
         for _ in 0..max_attempts {
             while let Some(incoming) = self.attempt(&request, &mut last_error)? {
                 match incoming {

@@ -67,7 +67,8 @@ pub fn foreign_owner(tags: &Tags) -> Option<String> {
     let known_owner = OWNER_TAGS.iter().find_map(|(key, owner)| Some(format!("{owner} {}", tags.get(*key)?)));
     known_owner.or_else(|| {
         tags.iter().find_map(|(key, value)| {
-            let (key_letters, value_letters) = (lowercase_letters(key), lowercase_letters(value));
+            let key_letters = lowercase_letters(key);
+            let value_letters = lowercase_letters(value);
             let is_manager = ["managedby", "provisionedby", "provisioner", "iac"]
                 .iter()
                 .any(|suffix| key_letters.ends_with(suffix));

@@ -35,7 +35,8 @@ impl Cron {
         }
         parse_field(hour, "hour", 0..=23, &[])?;
         let months = parse_field(month, "month", 1..=12, &MONTHS)?;
-        let (day, weekday) = (day.to_ascii_uppercase(), weekday.to_ascii_uppercase());
+        let day = day.to_ascii_uppercase();
+        let weekday = weekday.to_ascii_uppercase();
         if day == "?" && weekday != "L" {
             let nth =
                 weekday.split_once('#').filter(|(_, week)| matches!(*week, "1" | "2" | "3" | "4" | "5"));
@@ -73,11 +74,14 @@ fn parse_field(
     };
     let expand = |item: &str| {
         let (span, step) = item.split_once('/').map_or((item, None), |(span, step)| (span, Some(step)));
-        let (first, last) = match span.split_once('-') {
-            _ if span == "*" => (*range.start(), *range.end()),
-            Some((first, last)) => (parse_value(first)?, parse_value(last)?),
-            None if step.is_some() => (parse_value(span)?, *range.end()),
-            None => (parse_value(span)?, parse_value(span)?),
+        let (first, last) = if span == "*" {
+            (*range.start(), *range.end())
+        } else {
+            match span.split_once('-') {
+                Some((first, last)) => (parse_value(first)?, parse_value(last)?),
+                None if step.is_some() => (parse_value(span)?, *range.end()),
+                None => (parse_value(span)?, parse_value(span)?),
+            }
         };
         let step = step.unwrap_or("1").parse().ok().filter(|step| *step > 0)?;
         // A range such as `fri-mon` wraps around.

@@ -18,7 +18,9 @@ pub fn server_identity(client: &ServiceClient, is_undo: bool) -> ServerIdentity 
     let endpoint = client.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
     let mut identity = ServerIdentity::new("region", &options.region).with("endpoint", endpoint);
     let account = client.account_id();
-    if let Some(key_id) = options.credentials.long_term_key_id().filter(|_| !(is_undo && account.is_some())) {
+    if let Some(key_id) = options.credentials.long_term_key_id()
+        && !(is_undo && account.is_some())
+    {
         let access_key_hash = files::sha256_hex(key_id.as_bytes());
         identity = identity.with("access key hash", format!("{access_key_hash:.12}"));
     }
@@ -49,7 +51,8 @@ impl WriteTimes {
         let is_late = modified_at.duration_since(applied_at).is_ok_and(|gap| gap > MAX_CLOCK_SKEW);
         let is_early = earliest_write_at.duration_since(modified_at).is_ok_and(|gap| gap > MAX_WRITE_GAP);
         if is_late || is_early {
-            let (modified_at, applied_at) = (cli::rfc3339(modified_at), cli::rfc3339(applied_at));
+            let modified_at = cli::rfc3339(modified_at);
+            let applied_at = cli::rfc3339(applied_at);
             cli::warn_with_hint(
                 format!("{name} was last modified at {modified_at}, the journal at {applied_at}"),
                 format!(

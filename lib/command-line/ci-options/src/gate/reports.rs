@@ -105,9 +105,9 @@ impl ReportArgs {
             let is_literal_path = pattern == "-" || Path::new(pattern).exists();
             for file in if is_literal_path { vec![pattern.into()] } else { expand_glob(pattern, unread)? } {
                 let files = if file.is_dir() { files_below(&file, extensions, unread)? } else { vec![file] };
-                files.into_iter().for_each(|file| {
+                for file in files {
                     matched_files.entry(file).or_default().insert(index);
-                });
+                }
             }
         }
         Ok(matched_files)
@@ -136,7 +136,9 @@ impl UnreadReports {
     /// Returns the error of the last unreadable report if there is no verdict.
     pub fn answer(mut self, verdict: Option<bool>) -> Result {
         let last_error = if verdict.is_none() { self.errors.pop() } else { None };
-        self.errors.iter().for_each(|error| cli::warn(error.to_string()));
+        for error in &self.errors {
+            cli::warn(error.to_string());
+        }
         last_error.map_or_else(|| Ok(Answer::from(verdict == Some(true))), Err)
     }
 }
@@ -229,8 +231,8 @@ mod tests {
             assert_eq!((count, unread.files.len(), &unread.unmatched_patterns[..]), (1, 2, &patterns[1..]));
             unread
         };
-        let (undecided_verdict, failing_verdict) =
-            (read_reports().verdict(&[]), read_reports().verdict(&["bad".to_owned()]));
+        let undecided_verdict = read_reports().verdict(&[]);
+        let failing_verdict = read_reports().verdict(&["bad".to_owned()]);
         assert_eq!((undecided_verdict, failing_verdict), (None, Some(false)));
         assert_eq!(read_reports().answer(undecided_verdict).unwrap_err().status(), 2);
         assert_eq!(read_reports().answer(failing_verdict).unwrap(), Answer::No);

@@ -52,7 +52,10 @@ impl SinkRejects {
         if let Some(file) = &mut self.file {
             file.write(reject)?;
         }
-        self.topics.as_mut().map_or(Ok(()), |topics| topics.write(reject))
+        if let Some(topics) = &mut self.topics {
+            topics.write(reject)?;
+        }
+        Ok(())
     }
 
     /// Makes the rows durable, and raises the alarm.

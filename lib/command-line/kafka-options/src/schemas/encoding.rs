@@ -66,8 +66,8 @@ impl EncodingArgs {
             SchemaFile::read(path).map(source).context("reading a schema")
         };
         // Both files are read before either is registered.
-        let (key_source, value_source) =
-            (self.key_schema.as_ref().map(read).transpose()?, value_schema.as_ref().map(read).transpose()?);
+        let key_source = self.key_schema.as_ref().map(read).transpose()?;
+        let value_source = value_schema.as_ref().map(read).transpose()?;
         let encoder = |source: Option<SchemaSource>, subject: String, message_type: Option<&str>| {
             let Some(source) = source else { return Ok(None) };
             let context = format!("choosing the schema for topic {topic_name}");

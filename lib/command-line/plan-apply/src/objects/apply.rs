@@ -120,10 +120,12 @@ pub(super) fn execute_operations(
             .map(|operation| DesiredObject { name: operation.name.clone(), object: operation.after.clone() })
             .collect();
         let rejected_changes = server.apply_batch(&changes)?;
-        let mut accepted_operations = batch
+        let accepted_operations = batch
             .iter()
             .filter(|operation| rejected_changes.iter().all(|rejection| rejection.name != operation.name));
-        accepted_operations.try_for_each(|operation| out.emit(&operation.to_change_record()))?;
+        for operation in accepted_operations {
+            out.emit(&operation.to_change_record())?;
+        }
         out.flush()?;
         all_rejected.extend(rejected_changes);
     }

@@ -89,7 +89,9 @@ pub fn plan(
     out: &mut Out,
 ) -> Result {
     let diff = Diff::compute(server, desired)?;
-    diff.operations.iter().try_for_each(|operation| out.emit(&operation.to_change_record()))?;
+    for operation in &diff.operations {
+        out.emit(&operation.to_change_record())?;
+    }
     let findings_result = out.emit_findings(
         refusal_findings(tool, &diff.refused_changes).chain(server.unresolved_findings(desired)?),
     )?;

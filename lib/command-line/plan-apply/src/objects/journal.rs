@@ -90,7 +90,8 @@ impl Operation {
 
     pub(super) fn to_change_record(&self) -> Change {
         let pretty_json = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
-        let (before, after) = (pretty_json(&self.before), pretty_json(&self.after));
+        let before = pretty_json(&self.before);
+        let after = pretty_json(&self.after);
         let change =
             file_transaction::setting_change(&self.name, &self.name, before.as_deref(), after.as_deref());
         Change { path: None, ..change }

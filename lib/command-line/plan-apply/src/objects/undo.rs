@@ -116,5 +116,5 @@ fn revert_fields(before: Option<&Value>, written: Option<&Value>, live: Option<&
         Some((name.clone(), revert_fields(old_value, written.get(name), live.get(name))?))
     });
     let reverted_fields: serde_json::Map<_, _> = reverted_fields.collect();
-    (before.is_some() || !reverted_fields.is_empty()).then_some(Value::Object(reverted_fields))
+    if before.is_some() || !reverted_fields.is_empty() { Some(Value::Object(reverted_fields)) } else { None }
 }

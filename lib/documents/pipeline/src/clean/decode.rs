@@ -21,7 +21,8 @@ pub(super) fn rules(field: &Field) -> Option<Vec<Rule>> {
 /// Returns the rule that a text such as `mask email` probably means.
 fn suggested_rule(text: &str) -> Option<String> {
     let mut words = text.split([' ', ',', ':', '=']).filter(|word| !word.is_empty());
-    let (name, fields) = (words.next()?, words.collect::<Vec<_>>());
+    let name = words.next()?;
+    let fields = words.collect::<Vec<_>>();
     let list = if fields.is_empty() { "FIELD".to_owned() } else { fields.join(", ") };
     let first = fields.first().unwrap_or(&"FIELD");
     let second = |default| fields.get(1).copied().unwrap_or(default);

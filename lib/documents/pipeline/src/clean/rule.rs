@@ -71,7 +71,8 @@ pub(super) const RULE_NAMES: [&str; 21] = [
 /// Returns the fields that the rules expect in input rows, each with the rule that names it. Leaves out
 /// fields that an earlier rule creates or gives a default.
 pub fn expected_fields(rules: &[Rule]) -> ndjson::FieldNameChecker {
-    let (mut field_checker, mut created_fields) = (ndjson::FieldNameChecker::new(), Vec::<&FieldPath>::new());
+    let mut field_checker = ndjson::FieldNameChecker::new();
+    let mut created_fields = Vec::<&FieldPath>::new();
     for rule in rules {
         // The fields that come out of an expression are unknown.
         if matches!(rule, Rule::Jq(_)) {
@@ -330,7 +331,7 @@ impl FromStr for Cast {
             )
         };
         let formats = text.strip_prefix("timestamp:");
-        let decimal_arguments = text.strip_prefix("decimal(").and_then(|text| text.strip_suffix(')'));
+        let decimal_arguments = text.strip_circumfix("decimal(", ')');
         match (text, decimal_arguments, formats) {
             ("int", ..) => Ok(Self::Int),
             ("decimal", ..) => Ok(Self::Decimal(None)),

@@ -165,7 +165,8 @@ impl Validator<'_> {
         if ["network.api_port", "load_balancing.port"].iter().any(|path| self.problems.any_under(path)) {
             return;
         }
-        let (api_port, balanced_port) = (self.platform.network.api_port, self.platform.balanced_port());
+        let api_port = self.platform.network.api_port;
+        let balanced_port = self.platform.balanced_port();
         let mut is_colocated = false;
         for (n, host) in self.indexed_balancers().filter(|(_, host)| host.has_role(Role::ControlPlane)) {
             is_colocated = true;

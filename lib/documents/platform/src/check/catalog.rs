@@ -14,7 +14,8 @@ const MAX_REPLICAS: u64 = 50;
 
 impl Validator<'_> {
     pub(super) fn check_built_in_addon(&self, index: usize, entry: &Entry) {
-        let (addon, path) = (&self.platform.addons[index], format!("addons[{index}]"));
+        let addon = &self.platform.addons[index];
+        let path = format!("addons[{index}]");
         if let Source::Operator(operator) = entry.source {
             if addon.repo.is_some() || addon.sha256.is_some() {
                 let hint = format!("list {{name: {operator}}} before it, with these keys");
@@ -153,7 +154,11 @@ fn addresses_within(range: &str, addresses: &[IpAddr]) -> Option<Vec<IpAddr>> {
         let network: Cidr = range.parse().ok()?;
         return Some(addresses.filter(|address| network.contains(*address)).collect());
     };
-    let (first, last): (IpAddr, IpAddr) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
-    (first <= last && first.is_ipv4() == last.is_ipv4())
-        .then(|| addresses.filter(|address| (first..=last).contains(address)).collect())
+    let first: IpAddr = first.trim().parse().ok()?;
+    let last: IpAddr = last.trim().parse().ok()?;
+    if first <= last && first.is_ipv4() == last.is_ipv4() {
+        Some(addresses.filter(|address| (first..=last).contains(address)).collect())
+    } else {
+        None
+    }
 }

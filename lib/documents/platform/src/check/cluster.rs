@@ -54,8 +54,8 @@ impl Validator<'_> {
     pub(super) fn check_site_balancer(&self) {
         let network = &self.platform.network;
         let endpoint = self.platform.api_endpoint().and_then(|(host, _)| host.parse::<IpAddr>().ok());
-        let vips = network.vips.iter().enumerate().filter(|_| self.has_site_vips());
-        let vips = vips.map(|(n, vip)| (format!("network.vips[{n}]"), *vip));
+        let vips = if self.has_site_vips() { network.vips.as_slice() } else { &[] };
+        let vips = vips.iter().enumerate().map(|(n, vip)| (format!("network.vips[{n}]"), *vip));
         let cidrs = [network.pod_cidr, network.pod_cidr6, network.service_cidr, network.service_cidr6];
         for (path, address) in vips.chain(endpoint.map(|ip| ("network.api_endpoint".to_owned(), ip))) {
             if let Some(cidr) = cidrs.iter().flatten().find(|cidr| cidr.contains(address)) {
@@ -70,7 +70,8 @@ impl Validator<'_> {
     }
 
     fn check_common_endpoint(&self) {
-        let (count, family) = (self.platform.control_planes().count(), self.primary_family());
+        let count = self.platform.control_planes().count();
+        let family = self.primary_family();
         if count > 1 && self.platform.api_endpoint().is_none() && self.platform.vip(family).is_none() {
             self.report_with_hint(
                 "network.api_endpoint",

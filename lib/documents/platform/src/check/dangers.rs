@@ -73,13 +73,16 @@ fn open_kafka(platform: &Platform, tree: &Node) -> Option<Problem> {
 impl Validator<'_> {
     /// The operators of Kafka and Elasticsearch let one server be away at a time, and a local volume cannot move.
     fn check_servers_fit(&self) {
-        let (addons, workers) = (&self.platform.addons, self.platform.untainted_worker_count());
+        let addons = &self.platform.addons;
+        let workers = self.platform.untainted_worker_count();
         let has_local_path = self.platform.built_in_addon("local-path").is_some();
         for (index, addon) in addons.iter().enumerate() {
             if !addon.catalog_entry().is_some_and(|entry| matches!(entry.source, Source::Operator(_))) {
                 continue;
             }
-            let (path, name, replicas) = (format!("addons[{index}]"), &addon.name, addon.replicas());
+            let path = format!("addons[{index}]");
+            let name = &addon.name;
+            let replicas = addon.replicas();
             let class = addon.values.get("storage_class");
             if usize::from(replicas) > workers {
                 let is_local = class.map_or(has_local_path, |class| class == "local-path");

@@ -95,8 +95,10 @@ impl Validator<'_> {
     pub(super) fn program_on(&self, host: &Host, port: u16) -> Option<&'static str> {
         let is_control_plane = host.has_role(Role::ControlPlane);
         let is_node = is_control_plane || host.has_role(Role::Worker);
+        if port == host.ssh.port {
+            return Some("sshd");
+        }
         match port {
-            _ if port == host.ssh.port => Some("sshd"),
             2379..=2381 if is_control_plane || host.has_role(Role::Etcd) => Some("etcd"),
             10257 if is_control_plane => Some("the controller manager"),
             10259 if is_control_plane => Some("the scheduler"),

@@ -163,14 +163,24 @@ fn source_problem(addon: &Addon) -> Option<&'static str> {
         (Some(manifest), None) if manifest.contains("://") && !manifest.starts_with("https://") => {
             Some("a manifest is a path or an https URL")
         }
-        (Some(manifest), None) => (manifest.contains("://") && addon.sha256.is_none())
-            .then_some("a manifest from a URL needs its sha256, so that it cannot change unnoticed"),
+        (Some(manifest), None) => {
+            if manifest.contains("://") && addon.sha256.is_none() {
+                Some("a manifest from a URL needs its sha256, so that it cannot change unnoticed")
+            } else {
+                None
+            }
+        }
         (None, Some(_)) if addon.namespace.is_none() => Some("a chart needs a namespace"),
         (None, Some(_)) if addon.repo.as_ref().is_some_and(|repo| repo.starts_with("oci://")) => {
             Some("write the whole oci:// reference as the chart, without repo")
         }
-        (None, Some(chart)) => ((addon.repo.is_some() || chart.contains("://")) && addon.version.is_none())
-            .then_some("a chart from a repository needs its exact version"),
+        (None, Some(chart)) => {
+            if (addon.repo.is_some() || chart.contains("://")) && addon.version.is_none() {
+                Some("a chart from a repository needs its exact version")
+            } else {
+                None
+            }
+        }
     }
 }
 

@@ -47,7 +47,10 @@ fn decode_taint(field: &Field) -> Option<Taint> {
             "expected KEY=VALUE:EFFECT or KEY:EFFECT, with NoSchedule, PreferNoSchedule or NoExecute",
         );
     }
-    is_valid.then(|| Taint { key: key.into(), value: value.into(), effect: effect.into() })
+    if !is_valid {
+        return None;
+    }
+    Some(Taint { key: key.into(), value: value.into(), effect: effect.into() })
 }
 
 fn is_key(key: &str) -> bool {

@@ -73,7 +73,7 @@ fn key_fingerprint(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected the 40 or 64 hexadecimal digits that `gpg --show-keys` prints");
     }
-    is_valid.then_some(digits)
+    if is_valid { Some(digits) } else { None }
 }
 
 pub(super) fn decode_registry_mirrors(field: &Field) -> Option<BTreeMap<String, Vec<String>>> {
@@ -99,7 +99,7 @@ pub(super) fn decode_proxy(field: &Field) -> Option<Proxy> {
     let is_exception = |text: &str| {
         text.parse::<IpAddr>().is_ok()
             || text.parse::<Cidr>().is_ok()
-            || rules::is_domain(text.strip_prefix('.').unwrap_or(text))
+            || rules::is_domain(text.trim_prefix('.'))
     };
     let exception = |f: &Field| checked_text(f, is_exception, "one domain, address or network, such as .lan");
     let mut keys = field.mapping()?;
@@ -146,8 +146,13 @@ pub(super) fn port_range(field: &Field) -> Option<PortRange> {
     let port = text.split_once('/').filter(|(_, protocol)| matches!(*protocol, "tcp" | "udp")).and_then(
         |(ports, protocol)| {
             let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-            let (first, last) = (first.parse().ok()?, last.parse().ok()?);
-            (1..=last).contains(&first).then_some(PortRange { first, last, is_udp: protocol == "udp" })
+            let first = first.parse().ok()?;
+            let last = last.parse().ok()?;
+            if (1..=last).contains(&first) {
+                Some(PortRange { first, last, is_udp: protocol == "udp" })
+            } else {
+                None
+            }
         },
     );
     if port.is_none() {
@@ -175,7 +180,7 @@ fn count_or_percent(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected a number of workers such as 2, or a percentage such as 10%");
     }
-    is_valid.then_some(text)
+    if is_valid { Some(text) } else { None }
 }
 
 fn decode_drain(field: &Field) -> Option<Drain> {
@@ -215,7 +220,7 @@ fn is_label_selector(text: &str) -> bool {
         }
         match ["!=", "==", "="].into_iter().find_map(|operator| requirement.split_once(operator)) {
             Some((key, value)) => is_key(key) && is_word(value),
-            None => is_key(requirement.strip_prefix('!').unwrap_or(requirement)),
+            None => is_key(requirement.trim_prefix('!')),
         }
     };
     let mut is_in_set = false;

@@ -362,7 +362,7 @@ pub(super) fn checked_text(field: &Field, is_valid: impl Fn(&str) -> bool, expec
     if !is_valid {
         field.report(format!("expected {expected}"));
     }
-    is_valid.then_some(text)
+    if is_valid { Some(text) } else { None }
 }
 
 /// Validates text that becomes an argument of a command.

@@ -64,12 +64,11 @@ pub(super) fn decode_component(field: &Field) -> Option<Component> {
 /// wildcard.
 fn certificate_name(field: &Field) -> Option<String> {
     let name = field.text()?;
-    let is_valid =
-        name.parse::<IpAddr>().is_ok() || rules::is_domain(name.strip_prefix("*.").unwrap_or(&name));
+    let is_valid = name.parse::<IpAddr>().is_ok() || rules::is_domain(name.trim_prefix("*."));
     if !is_valid {
         field.report("expected an IP address or a DNS name in lower case, without scheme and port");
     }
-    is_valid.then_some(name)
+    if is_valid { Some(name) } else { None }
 }
 
 fn decode_flags(field: &Field) -> Option<Flags> {
@@ -99,7 +98,7 @@ pub(super) fn scalar_line(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected one line without control characters");
     }
-    is_valid.then_some(text)
+    if is_valid { Some(text) } else { None }
 }
 
 fn nonempty_line(field: &Field) -> Option<String> {
@@ -108,7 +107,7 @@ fn nonempty_line(field: &Field) -> Option<String> {
     if !is_valid {
         field.report("expected one line that is not empty");
     }
-    is_valid.then_some(text)
+    if is_valid { Some(text) } else { None }
 }
 
 /// Validates the prefix of image names: a registry with an optional path.
@@ -131,7 +130,7 @@ pub(super) fn image_repository(field: &Field) -> Option<String> {
              final slash",
         );
     }
-    is_valid.then_some(repository)
+    if is_valid { Some(repository) } else { None }
 }
 
 pub(super) fn decode_audit(field: &Field) -> Option<Audit> {
@@ -149,7 +148,7 @@ pub(super) fn decode_audit(field: &Field) -> Option<Audit> {
         f.one_of(&levels)
     });
     let audit = Audit {
-        level: policy.is_none().then(|| level.unwrap_or_default()),
+        level: if policy.is_none() { Some(level.unwrap_or_default()) } else { None },
         policy,
         log_path: keys.optional_or("log_path", defaults::audit_log_path(), audit_log_path),
         max_age_days: keys
@@ -178,7 +177,7 @@ fn audit_log_path(field: &Field) -> Option<String> {
             format!("use a path such as {}", defaults::audit_log_path()),
         );
     }
-    is_valid.then_some(path)
+    if is_valid { Some(path) } else { None }
 }
 
 /// Validates an audit policy. The API server ignores unknown keys, so that a misspelt condition would widen
@@ -246,7 +245,7 @@ fn check_audit_resources(field: &Field) -> Option<()> {
 
 fn check_audit_url(field: &Field) -> Option<()> {
     let url = field.text()?;
-    let prefix = url.strip_suffix('*').unwrap_or(&url);
+    let prefix = url.trim_suffix('*');
     if url != "*" && (!prefix.starts_with('/') || prefix.contains('*')) {
         field.report("expected a path that begins with /, with * only at its end");
     }
@@ -301,7 +300,7 @@ fn pem_certificates(field: &Field) -> Option<String> {
             "write `ca: |` and below it the indented lines of the CA's file",
         );
     }
-    is_valid.then_some(pem)
+    if is_valid { Some(pem) } else { None }
 }
 
 fn decode_required_claims(field: &Field) -> Option<BTreeMap<String, String>> {
@@ -398,5 +397,5 @@ fn calendar_event(field: &Field) -> Option<String> {
         field
             .report("expected a calendar event of systemd.time(7), such as daily or \"*-*-* 02:30\", or off");
     }
-    is_valid.then_some(event)
+    if is_valid { Some(event) } else { None }
 }

@@ -91,11 +91,14 @@ impl Selector {
             }
             _ => format!("correct the term, or remove it; {}", list(values)),
         };
-        let risk = match nearest {
-            _ if !is_exclusion || key == "role" => Risk::None,
-            None => Risk::Exclusion,
-            Some((Resemblance::Similar, ..)) => Risk::SimilarHost,
-            Some(_) => Risk::Misspelling,
+        let risk = if !is_exclusion || key == "role" {
+            Risk::None
+        } else {
+            match nearest {
+                None => Risk::Exclusion,
+                Some((Resemblance::Similar, ..)) => Risk::SimilarHost,
+                Some(_) => Risk::Misspelling,
+            }
         };
         UnmatchedTerm { message, hint, risk }
     }
@@ -150,7 +153,7 @@ fn compare(pattern: &str, value: &str) -> Option<Resemblance> {
     let is_spelt_out =
         text.get(..1) == value.get(..1) && number(text).is_some() && number(text) == number(value);
     let is_contained = !text.is_empty() && (value.contains(text) || text.starts_with(value));
-    (is_close || is_spelt_out || is_contained).then_some(Resemblance::Similar)
+    if is_close || is_spelt_out || is_contained { Some(Resemblance::Similar) } else { None }
 }
 
 #[cfg(test)]

@@ -81,7 +81,8 @@ impl Pattern {
 
 /// Replaces each backslash escape by a text that matches only the escaped character.
 fn unescape(component: &str) -> String {
-    let (mut chars, mut pattern) = (component.chars(), String::new());
+    let mut chars = component.chars();
+    let mut pattern = String::new();
     while let Some(c) = chars.next() {
         match if c == '\\' { chars.next() } else { None } {
             Some(special @ ('*' | '?' | '[')) => pattern.extend(['[', special, ']']),

@@ -20,7 +20,8 @@ pub struct Instruction {
 
 pub(crate) fn split(text: &str, escape: char) -> Vec<Instruction> {
     let is_code = |(_, line): &(usize, &str)| !matches!(line.trim_start().chars().next(), None | Some('#'));
-    let (mut lines, mut instructions) = ((1..).zip(text.lines()), Vec::new());
+    let mut lines = (1..).zip(text.lines());
+    let mut instructions = Vec::new();
     while let Some((number, mut line)) = lines.find(is_code) {
         let mut joined = String::new();
         while let Some(start) = line.trim_end().strip_suffix(escape) {
@@ -43,7 +44,10 @@ pub(crate) fn split(text: &str, escape: char) -> Vec<Instruction> {
 fn heredoc_delimiter(word: &str) -> Option<&str> {
     let delimiter = word.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix("<<")?;
     let delimiter = delimiter.trim_start_matches('-').trim_matches(['"', '\'']);
-    (!delimiter.is_empty() && !delimiter.contains('<')).then_some(delimiter)
+    if delimiter.is_empty() || delimiter.contains('<') {
+        return None;
+    }
+    Some(delimiter)
 }
 
 fn first_word(text: &str) -> (&str, &str) {

@@ -11,7 +11,8 @@ const MAX_DEPTH: usize = 32;
 
 /// Splits at blanks outside quotes. The words keep their quotes and escapes.
 pub(crate) fn split(text: &str, escape: char) -> Vec<&str> {
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     let is_separator = |c: char| {
         match c {
             _ if std::mem::take(&mut is_escaped) => {}

@@ -87,7 +87,7 @@ fn find_attribute(manifest: &str, name: &str) -> Option<String> {
     let mut attributes =
         text.lines().take_while(|line| !line.is_empty()).filter_map(|line| line.split_once(':'));
     let value = attributes.find(|(key, _)| key.eq_ignore_ascii_case(name))?.1.trim();
-    (!value.is_empty()).then(|| value.to_owned())
+    if value.is_empty() { None } else { Some(value.to_owned()) }
 }
 
 #[cfg(test)]

@@ -38,7 +38,8 @@ fn parse(bytes: &[u8]) -> Option<Class> {
     let _minor_version = take_number(rest)?;
     let java_version = take_number(rest)?.saturating_sub(MAJOR_VERSION_OFFSET);
     let count = u32::from(take_number(rest)?);
-    let (mut texts, mut name_indexes) = (BTreeMap::new(), BTreeMap::new());
+    let mut texts = BTreeMap::new();
+    let mut name_indexes = BTreeMap::new();
     let mut index = 1;
     while index < count {
         let tag = *rest.split_off_first()?;
@@ -70,7 +71,8 @@ fn parse(bytes: &[u8]) -> Option<Class> {
 
 /// Reads the part that follows the constant pool.
 fn supertype_indexes(rest: &mut &[u8]) -> Option<Vec<u16>> {
-    let (_access_flags, _own_class) = (take_number(rest)?, take_number(rest)?);
+    let _access_flags = take_number(rest)?;
+    let _own_class = take_number(rest)?;
     let mut indexes = vec![take_number(rest)?];
     for _ in 0..take_number(rest)? {
         indexes.push(take_number(rest)?);

@@ -218,7 +218,7 @@ mod tests {
     fn a_placeholder_of_maven_hides_nothing_and_a_broken_file_is_named() {
         let text = "server: {port: 81}\nname:   @name@\nlist:\n  - @stage@\nflow: [@a@,@b@]\n";
         assert_eq!(port(&[("application.yml", text)], &[]), Some(81));
-        let read = |name: &str| (name == "application.yml").then(|| "a: [".to_owned());
+        let read = |name: &str| if name == "application.yml" { Some("a: [".to_owned()) } else { None };
         assert_eq!(Settings::read(read, &Variables::new()).unreadable_files(), ["application.yml"]);
     }
 

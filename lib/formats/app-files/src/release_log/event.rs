@@ -45,7 +45,10 @@ impl Release {
 impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.tag.as_deref().unwrap_or_default())?;
-        self.digest.iter().try_for_each(|digest| write!(f, "@{digest}"))
+        if let Some(digest) = &self.digest {
+            write!(f, "@{digest}")?;
+        }
+        Ok(())
     }
 }
 
@@ -117,7 +120,7 @@ impl Event {
             return Err("expected an image with a tag or a digest");
         }
         let release = Release { tag: tag.map(str::to_owned), digest: digest.map(str::to_owned) };
-        let time = (time != UNKNOWN_TIME).then(|| time.to_owned());
+        let time = if time == UNKNOWN_TIME { None } else { Some(time.to_owned()) };
         Ok((Self { time, action, image: image.to_owned(), release }, note))
     }
 }

@@ -123,7 +123,9 @@ impl fmt::Display for Log {
     /// The line after each image's events never changes. That lets Git merge and revert the changes of two images independently.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{HEADER}")?;
-        self.comments.iter().try_for_each(|comment| writeln!(f, "{comment}"))?;
+        for comment in &self.comments {
+            writeln!(f, "{comment}")?;
+        }
         writeln!(f, "version {VERSION}")?;
         for (image, events) in &self.events {
             writeln!(f)?;

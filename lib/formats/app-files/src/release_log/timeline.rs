@@ -126,7 +126,8 @@ impl Timeline {
 
     /// Records a withdrawal that was made when the log was `earlier`, unless a person has allowed the release since.
     pub fn recover(&mut self, name: &Release, earlier: &Log, time: Option<&str>) {
-        let (withdrawal, earlier) = (self.withdrawal_for(name), earlier.events_of_repository(&self.image));
+        let withdrawal = self.withdrawal_for(name);
+        let earlier = earlier.events_of_repository(&self.image);
         let lifts = |event: &Event| {
             event.action == Action::Allowed && withdrawal.covers(&event.release) && !earlier.contains(event)
         };
@@ -173,7 +174,11 @@ impl Timeline {
         let mut returns = Vec::new();
         for (index, release) in releases.enumerate() {
             let is_known_tag = !tags.insert(&release.tag);
-            let position = is_known_tag.then(|| standing.iter().rposition(|other| other.is_same(release)));
+            let position = if is_known_tag {
+                Some(standing.iter().rposition(|other| other.is_same(release)))
+            } else {
+                None
+            };
             let Some(position) = position.flatten() else {
                 standing.push(release);
                 continue;

@@ -55,8 +55,10 @@ pub(crate) fn parse_script(text: &str) -> Script {
 impl Parser {
     fn new(text: &str, line: u32, depth: usize, pipefail: Pipefail) -> Self {
         let source_chars = text.chars().collect();
-        let (lookahead, pending_heredocs, functions, substitutions) =
-            (None, Vec::new(), Vec::new(), Vec::new());
+        let lookahead = None;
+        let pending_heredocs = Vec::new();
+        let functions = Vec::new();
+        let substitutions = Vec::new();
         Self {
             source_chars,
             position: 0,
@@ -152,7 +154,8 @@ impl Parser {
     }
 
     fn scan_word(&mut self) -> Result<Token> {
-        let (mut word, mut is_quoted) = (String::new(), false);
+        let mut word = String::new();
+        let mut is_quoted = false;
         while let Some(char) = self.peek_char(0) {
             match char {
                 '<' | '>' if word.is_empty() && self.peek_char(1) == Some('(') => {
@@ -248,7 +251,8 @@ impl Parser {
 
     fn scan_expansion(&mut self, word: &mut String) -> Result<()> {
         if self.next_char() == Some('`') {
-            let (line, mut command_text) = (self.line, String::new());
+            let line = self.line;
+            let mut command_text = String::new();
             loop {
                 match self.next_char() {
                     Some('`') => break,
@@ -289,7 +293,8 @@ impl Parser {
 
     /// Scans the rest of a `${…}` expansion, which may contain quotes and command substitutions.
     fn scan_parameter_expansion(&mut self) -> Result<()> {
-        let (line, mut discarded_word) = (self.line, String::new());
+        let line = self.line;
+        let mut discarded_word = String::new();
         self.enter_nesting()?;
         loop {
             match self.peek_char(0) {
@@ -332,7 +337,8 @@ impl Parser {
 
     /// Scans to the end of a `((…))` expression.
     fn scan_arithmetic(&mut self) -> Result<()> {
-        let (line, mut open_parens) = (self.line, 2);
+        let line = self.line;
+        let mut open_parens = 2;
         self.enter_nesting()?;
         while open_parens > 0 {
             match self.peek_char(0) {
@@ -384,7 +390,8 @@ impl Parser {
 
     fn scan_heredoc_bodies(&mut self) -> Result<()> {
         for (delimiter, strips_tabs, is_quoted) in std::mem::take(&mut self.pending_heredocs) {
-            let (line, mut heredoc_body) = (self.line, String::new());
+            let line = self.line;
+            let mut heredoc_body = String::new();
             loop {
                 if self.peek_char(0).is_none() {
                     return Err(format!("the here-document of line {} has no end {delimiter}", line - 1));
@@ -433,7 +440,8 @@ impl Parser {
         pipelines: &mut Vec<Pipeline>,
     ) -> Result<&'static str> {
         self.enter_nesting()?;
-        let (mut follows_or, mut and_end) = (false, None);
+        let mut follows_or = false;
+        let mut and_end = None;
         let outer_bypasses_errexit = self.bypasses_errexit;
         loop {
             self.skip_separators(pipelines.len())?;
@@ -466,7 +474,7 @@ impl Parser {
             pipelines.push(pipeline);
             follows_or = self.accept("||")?;
             if follows_or || self.accept("&&")? {
-                and_end = (!follows_or).then_some(self.position);
+                and_end = if follows_or { None } else { Some(self.position) };
                 self.bypasses_errexit = !follows_or || (self.depth > 1 && self.bypasses_errexit);
                 while *self.peek()? == Token::Newline {
                     self.lookahead = None;
@@ -501,7 +509,8 @@ impl Parser {
         let mut is_negated = false;
         loop {
             if self.accept("!")? {
-                (self.bypasses_errexit, is_negated) = (true, true);
+                self.bypasses_errexit = true;
+                is_negated = true;
             } else if !self.accept("time")? {
                 break;
             }
@@ -723,7 +732,7 @@ impl Parser {
 /// Returns whether a word is a variable assignment: `NAME=…`, `NAME+=…` or `NAME[…]=…`.
 fn is_assignment(word: &str) -> bool {
     let Some((name, _)) = word.split_once('=') else { return false };
-    let name = name.strip_suffix('+').unwrap_or(name);
+    let name = name.trim_suffix('+');
     let name = name.split_once('[').map_or(name, |(name, _)| name);
     name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
         && name.chars().all(|char| char.is_ascii_alphanumeric() || char == '_')
@@ -737,11 +746,14 @@ mod tests {
     fn commands(text: &str) -> Vec<String> {
         fn walk(pipelines: &[Pipeline], out: &mut Vec<String>) {
             for stage in pipelines.iter().flat_map(|pipeline| &pipeline.stages) {
-                out.extend((!stage.words.is_empty()).then(|| stage.words.join(" ")));
+                if !stage.words.is_empty() {
+                    out.push(stage.words.join(" "));
+                }
                 walk(&stage.nested, out);
             }
         }
-        let (script, mut commands) = (parse_script(text), Vec::new());
+        let script = parse_script(text);
+        let mut commands = Vec::new();
         assert_eq!(script.syntax_error, None, "{text}");
         walk(&script.pipelines, &mut commands);
         commands

@@ -73,8 +73,10 @@ impl ClusterIdentity {
             Some("name")
         } else if are_disjoint(&self.ca_pins, &other.ca_pins) {
             Some("CA")
+        } else if are_disjoint(&self.etcd_ca_pins, &other.etcd_ca_pins) {
+            Some("etcd CA")
         } else {
-            are_disjoint(&self.etcd_ca_pins, &other.etcd_ca_pins).then_some("etcd CA")
+            None
         }
     }
 }
@@ -119,7 +121,10 @@ impl Fault for Error {
     }
 
     fn hint(&self) -> Option<String> {
-        matches!(self, Self::UnsupportedVersion(_)).then(|| "use the newer release".to_owned())
+        if !matches!(self, Self::UnsupportedVersion(_)) {
+            return None;
+        }
+        Some("use the newer release".to_owned())
     }
 }
 

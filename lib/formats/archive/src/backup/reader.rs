@@ -32,7 +32,8 @@ impl Archive {
     pub fn read(mut input: impl Read + Seek) -> Result<Self> {
         let (metadata, metadata_json) = read_first_entry(&mut input)?;
         let mut actual = BTreeMap::from([(METADATA_ENTRY.to_owned(), files::sha256_hex(&metadata_json))]);
-        let (mut node_files, mut budget) = (Vec::new(), MAX_FILES_BYTES);
+        let mut node_files = Vec::new();
+        let mut budget = MAX_FILES_BYTES;
         let mut header = read_header(&mut input)?;
         while header.name != SNAPSHOT_ENTRY {
             let path = header.name.strip_prefix(FILES_PREFIX).filter(|path| is_plain_path(path));
@@ -117,9 +118,13 @@ impl Header {
     fn decode(block: &crate::tar_header::Block) -> Option<Self> {
         let mut name = Vec::new();
         crate::tar_header::append_path(block, &mut name);
-        let (name, size) = (String::from_utf8(name).ok()?, parse_number(&block[SIZE])?);
+        let name = String::from_utf8(name).ok()?;
+        let size = parse_number(&block[SIZE])?;
         let mode = u32::try_from(parse_number(&block[MODE])? & 0o777).ok()?;
-        (crate::tar_header::is_intact(block) && block[TYPE_FLAG] == b'0').then_some(Self { name, mode, size })
+        if !crate::tar_header::is_intact(block) || block[TYPE_FLAG] != b'0' {
+            return None;
+        }
+        Some(Self { name, mode, size })
     }
 }
 

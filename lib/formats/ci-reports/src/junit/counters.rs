@@ -75,20 +75,20 @@ pub(crate) fn mismatches(suite: Node, direct: Counts, total: Counts) -> Vec<Coun
         if name == "Mocha Tests" { failures.max(errors) } else { failures.saturating_add(errors) };
     let lists_all_failures = declared_failures <= total.failure_elements;
     let mismatch = |index: usize| {
-        let (counter, declared_count, actual_count) =
-            (COUNTER_ATTRIBUTES[index], declared[index]?, total.cases[index]);
+        let counter = COUNTER_ATTRIBUTES[index];
+        let declared_count = declared[index]?;
+        let actual_count = total.cases[index];
         let is_count_of = |counts: &[u64; 4]| counts[index] == declared_count;
         let is_plausible = if matches!(counter, "failures" | "errors") && declared_count > actual_count {
             lists_all_failures
         } else {
             [total.cases, direct.cases, total.runs, direct.runs].iter().any(is_count_of)
         };
-        (!is_plausible).then(|| CounterMismatch {
-            suite: name.to_owned(),
-            counter,
-            declared_count,
-            actual_count,
-        })
+        if is_plausible {
+            None
+        } else {
+            Some(CounterMismatch { suite: name.to_owned(), counter, declared_count, actual_count })
+        }
     };
     (0..4).filter_map(mismatch).collect()
 }

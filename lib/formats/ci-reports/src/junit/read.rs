@@ -102,7 +102,8 @@ fn aborted_failsafe_run(root: Node) -> Option<TestCase> {
         return None;
     }
     let failure = xml::children(root, "failureMessage").next().map_or_default(xml::text);
-    let timeout = (root.attribute("timeout") == Some("true")).then_some("the run has timed out");
+    let timeout =
+        if root.attribute("timeout") == Some("true") { Some("the run has timed out") } else { None };
     let message = failure.trim().lines().next().or(timeout)?;
     let cause = crate::junit::Cause { message: message.to_owned(), ..crate::junit::Cause::default() };
     Some(TestCase::new("failsafe", "(the run itself)", crate::junit::Outcome::Error(cause)))
@@ -162,7 +163,8 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
     for index in (0..suites.len()).rev() {
         let direct = suites[index].direct_counts;
         suites[index].total_counts.merge(direct);
-        let (total, parent_index) = (suites[index].total_counts, suites[index].parent_index);
+        let total = suites[index].total_counts;
+        let parent_index = suites[index].parent_index;
         if let Some(parent_index) = parent_index {
             suites[parent_index].total_counts.merge(total);
         }

@@ -21,9 +21,12 @@ pub fn write_suites(name: Option<&str>, suites: &[(impl AsRef<str>, impl AsRef<[
     let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {name}{totals}>\n");
     let mut names = UniqueNames::default();
     for (suite, cases) in suites {
-        let (suite, cases) = (escape(suite.as_ref(), true), cases.as_ref().iter());
+        let suite = escape(suite.as_ref(), true);
+        let cases = cases.as_ref().iter();
         let _ = writeln!(xml, "  <testsuite name=\"{suite}\" {}>", counters(&cases));
-        cases.for_each(|case| write_case(&mut xml, case, &names.assign(case)));
+        for case in cases {
+            write_case(&mut xml, case, &names.assign(case));
+        }
         xml.push_str("  </testsuite>\n");
     }
     xml + "</testsuites>\n"

@@ -43,7 +43,11 @@ fn parse_finding(error: Node, location: &FileLocation) -> Diagnostic {
         location: location.clone(),
         line: parse_line_number(non_empty_attribute(error, "line")),
         help_url: None,
-        suppression_reason: (severity == "ignore").then(|| "its severity is `ignore`".to_owned()),
+        suppression_reason: if severity == "ignore" {
+            Some("its severity is `ignore`".to_owned())
+        } else {
+            None
+        },
         is_in_baseline: None,
     }
 }

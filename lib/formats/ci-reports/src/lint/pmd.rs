@@ -64,7 +64,8 @@ pub(crate) fn parse_duplications(root: Node) -> Report {
 
 fn describe_errors(root: Node, element: &'static str, subject: &'static str) -> impl Iterator<Item = String> {
     children(root, element).map(move |error| {
-        let (subject, message) = (non_empty_attribute(error, subject), non_empty_attribute(error, "msg"));
+        let subject = non_empty_attribute(error, subject);
+        let message = non_empty_attribute(error, "msg");
         format!("{}: {}", subject.unwrap_or("PMD"), message.unwrap_or("an error"))
     })
 }

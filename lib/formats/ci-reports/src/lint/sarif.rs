@@ -36,8 +36,9 @@ pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
         report
             .analysis_errors
             .extend(unknown_values.iter().map(|value| format!("{tool}: the meaning of {value} is unknown")));
-        array_items(&run["invocations"])
-            .for_each(|invocation| check_invocation(tool, invocation, &mut report));
+        for invocation in array_items(&run["invocations"]) {
+            check_invocation(tool, invocation, &mut report);
+        }
     }
     Ok(report)
 }
@@ -48,8 +49,11 @@ fn find_unknown_value(result: &Value) -> Option<String> {
     [("kind", kinds), ("level", &["error", "warning", "note", "none"])].into_iter().find_map(
         |(key, known)| {
             let value = &result[key];
-            (!value.is_null() && !known.iter().any(|name| value == name))
-                .then(|| format!("the {key} {value}"))
+            if !value.is_null() && !known.iter().any(|name| value == name) {
+                Some(format!("the {key} {value}"))
+            } else {
+                None
+            }
         },
     )
 }
@@ -57,8 +61,8 @@ fn find_unknown_value(result: &Value) -> Option<String> {
 /// Reports an invocation that did not analyze everything.
 fn check_invocation(tool: &str, invocation: &Value, report: &mut Report) {
     let notifications = |key: &str| array_items(&invocation[key]).collect::<Vec<_>>();
-    let (execution, configuration) =
-        (notifications("toolExecutionNotifications"), notifications("toolConfigurationNotifications"));
+    let execution = notifications("toolExecutionNotifications");
+    let configuration = notifications("toolConfigurationNotifications");
     let describe =
         |notification: &&Value| format!("{tool}: {}", format_message(&notification["message"], &Value::Null));
     let has_failed = invocation["executionSuccessful"] == false;
@@ -189,7 +193,7 @@ fn parse_location(run: &Value, artifact: &Value) -> FileLocation {
 
 /// Converts a URI to a path: `file:///w/a%20b.c` becomes `/w/a b.c`.
 fn uri_to_path(uri: &str) -> String {
-    let encoded_path = uri.strip_prefix("file://").unwrap_or(uri);
+    let encoded_path = uri.trim_prefix("file://");
     percent_decode_str(encoded_path).decode_utf8_lossy().into_owned()
 }
 

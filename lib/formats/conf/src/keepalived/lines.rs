@@ -59,7 +59,9 @@ impl Preprocessor {
             if depth == MAX_EXPANSION_DEPTH || self.expanded_bytes > MAX_EXPANDED_BYTES {
                 self.is_partial = true;
             } else {
-                expanded.lines().for_each(|line| self.add(number, line, depth + 1));
+                for line in expanded.lines() {
+                    self.add(number, line, depth + 1);
+                }
             }
         } else {
             // Predefined parameters, such as `${_ENV NAME}`, depend on the machine.
@@ -68,7 +70,9 @@ impl Preprocessor {
             for part in if is_evaluated { split_at_braces(line) } else { vec![line] } {
                 let is_script = part.split_whitespace().next() == Some("script");
                 let words = if is_script { split_command(part) } else { split_words(part) };
-                self.lines.extend((!words.is_empty()).then_some(Line { number, words }));
+                if !words.is_empty() {
+                    self.lines.push(Line { number, words });
+                }
             }
         }
     }
@@ -94,7 +98,7 @@ impl Preprocessor {
             }
             expanded.extend([value.as_str(), rest]);
         }
-        has_changed.then_some(expanded)
+        if has_changed { Some(expanded) } else { None }
     }
 }
 
@@ -104,7 +108,8 @@ fn is_name_char(character: char) -> bool {
 
 /// Removes the comment, which starts at `#` or `!` outside double quotes, and surrounding whitespace.
 fn remove_comment(line: &str) -> String {
-    let (mut text, mut is_quoted) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_quoted = false;
     let mut characters = line.trim().chars();
     while let Some(character) = characters.next() {
         match character {
@@ -124,7 +129,9 @@ fn remove_comment(line: &str) -> String {
 
 /// Splits a line so that each brace outside double quotes is a line of its own.
 fn split_at_braces(line: &str) -> Vec<&str> {
-    let (mut parts, mut start, mut is_quoted) = (Vec::new(), 0, false);
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut is_quoted = false;
     for (offset, character) in line.char_indices() {
         is_quoted ^= character == '"';
         if matches!(character, '{' | '}') && !is_quoted {
@@ -148,7 +155,9 @@ fn split_words(line: &str) -> Vec<String> {
 /// Splits a script's command line into arguments, as keepalived does instead of a shell: with single and
 /// double quotes and backslash escapes, and without any operator.
 pub fn split_command(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut open_quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut open_quote = None;
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match (open_quote, character) {

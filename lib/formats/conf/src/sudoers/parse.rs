@@ -49,7 +49,10 @@ pub(super) fn parse_file(
 fn parse_include(line: &str) -> Option<(bool, String)> {
     let after_include = line.trim().strip_prefix(['#', '@'])?.strip_prefix("include")?;
     let (kind, path) = after_include.split_once(char::is_whitespace)?;
-    ["", "dir"].contains(&kind).then(|| (kind == "dir", Cursor(path).read_until(char::is_whitespace)))
+    if !["", "dir"].contains(&kind) {
+        return None;
+    }
+    Some((kind == "dir", Cursor(path).read_until(char::is_whitespace)))
 }
 
 /// Strips the comment from a line. A `#` before a digit introduces a user or group ID instead.
@@ -85,7 +88,8 @@ impl Cursor<'_> {
 
     /// Reads up to a separator that is neither quoted nor escaped.
     fn read_until(&mut self, is_end: impl Fn(char) -> bool) -> String {
-        let (mut word, mut is_quoted) = (String::new(), false);
+        let mut word = String::new();
+        let mut is_quoted = false;
         let mut characters = self.0.trim_start().chars();
         loop {
             self.0 = characters.as_str();
@@ -176,7 +180,10 @@ impl Cursor<'_> {
         loop {
             let mut rule =
                 Rule { users: users.clone(), hosts: self.parse_list(Self::parse_word), ..Rule::default() };
-            let mut has_more = self.eat("=").then_some(true)?;
+            if !self.eat("=") {
+                return None;
+            }
+            let mut has_more = true;
             while has_more {
                 self.parse_command_specification(&mut rule)?;
                 rules.push(rule.clone());

@@ -112,7 +112,8 @@ mod tests {
 
     /// Encodes a JSON line as a message, decodes it, and returns the resulting row.
     fn round_trip(mode: Mode, line: &str) -> String {
-        let (mut chunk, parser) = (Chunk::new(mode), EventParser::default());
+        let mut chunk = Chunk::new(mode);
+        let parser = EventParser::default();
         chunk.push(&parser.parse(line.as_bytes()).unwrap(), EventTime { seconds: 1, nanos: 5 });
         let encoded_message = chunk.encode("t", "c").unwrap();
         let Ok(Message::Events(events)) = Message::parse(&encoded_message, 1 << 20) else {

@@ -42,7 +42,8 @@ impl Framer {
             return Ok(None);
         }
         let length = self.offset;
-        (self.offset, self.pending_values) = (0, 1);
+        self.offset = 0;
+        self.pending_values = 1;
         Ok(Some(length))
     }
 

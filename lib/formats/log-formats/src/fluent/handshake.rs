@@ -225,7 +225,7 @@ impl Pong {
         let is_accepted = decoder.read_item()? == Item::Bool(true);
         let reason = read_string(decoder)?;
         Ok(Self {
-            rejection: (!is_accepted).then_some(reason),
+            rejection: if is_accepted { None } else { Some(reason) },
             host: read_string(decoder)?,
             digest: read_string(decoder)?,
         })

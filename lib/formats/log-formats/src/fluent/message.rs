@@ -143,7 +143,8 @@ impl Events<'_> {
     }
 
     fn append_all(&self, rows: &mut NdjsonRows, tag: &[u8]) -> Result<u64> {
-        let (mut decoder, mut event_count) = (Decoder::new(&self.encoded_events), 1);
+        let mut decoder = Decoder::new(&self.encoded_events);
+        let mut event_count = 1;
         let max_len = rows.bytes.len().saturating_add(self.max_bytes.saturating_mul(MAX_EXPANSION_FACTOR));
         match self.layout {
             Layout::Single => rows.push_event(&mut decoder, tag)?,
@@ -243,7 +244,8 @@ mod tests {
             [b"\x93\xa1t", kind, &[size], content, option].concat()
         };
         let two_entries = [ENTRY, ENTRY].concat();
-        let (gzip, zstd) = (b"\x81\xaacompressed\xa4gzip", b"\x81\xaacompressed\xa4zstd");
+        let gzip = b"\x81\xaacompressed\xa4gzip";
+        let zstd = b"\x81\xaacompressed\xa4zstd";
         for (message, count) in [
             (b"\x93\xa1t\x01\x81\xa1a\x01".to_vec(), 1),
             (b"\x94\xa1t\x01\x81\xa1a\x01\xc0".to_vec(), 1),

@@ -74,7 +74,8 @@ mod tests {
             assert_eq!(Decoder::new(&out).read_item(), Ok(Item::Signed(number)));
         }
         for length in [0, 31, 32, 70_000] {
-            let (mut out, text) = (Vec::new(), "a".repeat(length));
+            let mut out = Vec::new();
+            let text = "a".repeat(length);
             string(&text, &mut out);
             assert_eq!(Decoder::new(&out).read_item(), Ok(Item::Text(text.as_bytes())));
         }

@@ -125,7 +125,8 @@ impl Transcoder<'_> {
 
     fn pack_string(&mut self, out: &mut Vec<u8>) {
         let start = self.offset;
-        let (mut position, mut is_escaped) = (start + 1, false);
+        let mut position = start + 1;
+        let mut is_escaped = false;
         while let Some(distance) = self.json_bytes.get(position..).and_then(|rest| memchr2(b'"', b'\\', rest))
         {
             position += distance;

@@ -30,7 +30,10 @@ impl NdjsonRows {
             return Err(Error::Malformed("an event that is not a list of a time and a record"));
         };
         self.push_event(decoder, tag)?;
-        (2..count).try_for_each(|_| decoder.skip().map(drop))
+        for _ in 2..count {
+            decoder.skip().map(drop)?;
+        }
+        Ok(())
     }
 
     /// Decodes a time followed by a record, and appends the event.
@@ -58,7 +61,8 @@ impl NdjsonRows {
         metadata: Option<&mut Decoder>,
     ) -> Result<()> {
         let Self { bytes: out, formatter, now } = self;
-        let (mut has_time, mut has_tag) = (false, false);
+        let mut has_time = false;
+        let mut has_tag = false;
         out.push(b'{');
         let start = out.len();
         let mut lookahead = *decoder;

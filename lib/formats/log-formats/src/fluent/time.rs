@@ -34,7 +34,7 @@ impl EventTime {
 
     /// Parses decimal seconds since the Unix epoch. Works on the text, because an `f64` would lose digits.
     pub(crate) fn parse_number(text: &str) -> Option<Self> {
-        let unsigned_text = text.strip_prefix('-').unwrap_or(text);
+        let unsigned_text = text.trim_prefix('-');
         let (integer, fraction) = unsigned_text.split_once('.').unwrap_or((unsigned_text, ""));
         if !(integer.bytes().chain(fraction.bytes())).all(|byte| byte.is_ascii_digit()) || integer.is_empty()
         {

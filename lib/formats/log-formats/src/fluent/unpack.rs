@@ -151,7 +151,8 @@ impl<'a> Decoder<'a> {
 
     /// Skips a value, including nested values, and returns its encoded bytes.
     pub(crate) fn skip(&mut self) -> Result<&'a [u8]> {
-        let (start, mut pending_values) = (self.unread_bytes, 1_usize);
+        let start = self.unread_bytes;
+        let mut pending_values = 1_usize;
         while pending_values > 0 {
             let header = Header::parse(self.unread_bytes)?.ok_or(Error::Truncated)?;
             self.unread_bytes = self.unread_bytes.get(header.encoded_len()..).ok_or(Error::Truncated)?;

@@ -104,7 +104,7 @@ fn row_fields(schema: &Json, is_envelope: bool) -> impl Iterator<Item = &Json> {
 fn logical_type(field: &Json) -> Option<Json> {
     let inner = |field: &Json| logical_type(field).unwrap_or_else(|| parse_type(field).0.into());
     // The values inside a struct or a map are not converted.
-    let plain = |field: &Json| parse_type(field).1.is_plain().then(|| inner(field));
+    let plain = |field: &Json| if parse_type(field).1.is_plain() { Some(inner(field)) } else { None };
     let member = |member: &Json| Some((member["field"].as_str()?.to_owned(), plain(member)?));
     let name = field["name"].as_str().unwrap_or_default();
     Some(match (name.strip_prefix("io.debezium.").unwrap_or_default(), field["type"].as_str()?) {
@@ -294,8 +294,8 @@ fn write_date(days: i64, out: &mut String) -> &'static str {
 /// Writes `[-]HH:MM:SS[.FRACTION]`. The hours are not limited to a day.
 fn write_clock(units: i64, digits: u32, out: &mut String) {
     let units_per_second = 10_u64.pow(digits);
-    let (seconds, fraction) =
-        (units.unsigned_abs() / units_per_second, units.unsigned_abs() % units_per_second);
+    let seconds = units.unsigned_abs() / units_per_second;
+    let fraction = units.unsigned_abs() % units_per_second;
     let sign = if units < 0 { "-" } else { "" };
     let _ = write!(out, "{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
     if fraction > 0 {
@@ -315,11 +315,16 @@ fn write_decimal(unscaled: &[u8], scale: i64, out: &mut String) -> Option<()> {
     let mut multiply_add = |factor: u64, mut carry: u64| {
         for chunk in &mut chunks {
             let sum = *chunk * factor + carry;
-            (*chunk, carry) = (sum % CHUNK, sum / CHUNK);
+            *chunk = sum % CHUNK;
+            carry = sum / CHUNK;
         }
-        chunks.extend((carry > 0).then_some(carry));
+        if carry > 0 {
+            chunks.push(carry);
+        }
     };
-    unscaled.iter().for_each(|byte| multiply_add(256, u64::from(if is_negative { !byte } else { *byte })));
+    for byte in unscaled {
+        multiply_add(256, u64::from(if is_negative { !byte } else { *byte }));
+    }
     multiply_add(1, u64::from(is_negative));
     let digits: String = chunks.iter().rev().map(|chunk| format!("{chunk:016}")).collect();
     let digits = digits.trim_start_matches('0');

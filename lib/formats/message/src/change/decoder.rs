@@ -174,16 +174,19 @@ impl Decoder {
             || value
                 .as_ref()
                 .is_some_and(|value| value.has_connect_schema() && value.get("payload") == Value::Null);
-        let event = match value {
-            _ if is_null && follows_delete => return Ok(Some(Event::Ignored)),
-            _ if is_null => {
-                let key = self.convert_key(&fields.get("key").text().unwrap_or_default())?;
-                return Ok(Some(Event::Tombstone { key }));
+        if is_null && follows_delete {
+            return Ok(Some(Event::Ignored));
+        }
+        let event = if is_null {
+            let key = self.convert_key(&fields.get("key").text().unwrap_or_default())?;
+            return Ok(Some(Event::Tombstone { key }));
+        } else {
+            match value {
+                Some(value) => {
+                    self.decode_value(json_text(fields.get("value")), value, Some(&fields), plain_op)?
+                }
+                None => None,
             }
-            Some(value) => {
-                self.decode_value(json_text(fields.get("value")), value, Some(&fields), plain_op)?
-            }
-            None => None,
         };
         if matches!(&event, Some(Event::Row(change)) if change.op == Op::Delete) {
             self.deleting_partitions.insert(partition);
@@ -209,7 +212,7 @@ impl Decoder {
         message: Option<&ObjectFields<'a>>,
         plain_op: Option<Op>,
     ) -> Result<Option<Event<'a>>, InvalidChange> {
-        let wrapped_row = as_object(value.get("payload")).filter(|_| value.has_connect_schema());
+        let wrapped_row = if value.has_connect_schema() { as_object(value.get("payload")) } else { None };
         let has_payload = value.has_only(&["schema", "payload"]) && as_object(value.get("payload")).is_some();
         let (envelope, schema) = match value.object("payload") {
             Some(payload) if value.has_only(&["schema", "payload"]) => {
@@ -262,7 +265,7 @@ impl Decoder {
         let mut row_change = RowChange {
             op: change.op,
             before: change.before.map(Cow::Borrowed),
-            after: change.after.filter(|_| change.op != Op::Delete).map(Cow::Borrowed),
+            after: if change.op == Op::Delete { None } else { change.after.map(Cow::Borrowed) },
             unchanged: Vec::new(),
             json_nulls: change.json_nulls(),
             is_snapshot: envelope.get("op").text().as_deref() == Some("r"),
@@ -332,9 +335,12 @@ impl Decoder {
         if let Some(before) = change.before {
             out.before = Some(convert_row(before, None, encodings, &is_column)?.0.into());
         }
-        if let Some(after) = change.after.filter(|_| change.op != Op::Delete) {
+        if change.op != Op::Delete
+            && let Some(after) = change.after
+        {
             let (after, unchanged) = convert_row(after, change.before, encodings, &is_column)?;
-            (out.after, out.unchanged) = (Some(after.into()), unchanged);
+            out.after = Some(after.into());
+            out.unchanged = unchanged;
         }
         let last_delete = self.last_delete.take();
         if change.op == Op::Delete {
@@ -372,7 +378,9 @@ fn convert_row(
     encodings: Option<&HashMap<String, Encoding>>,
     is_column: &dyn Fn(&str) -> bool,
 ) -> Result<(String, Vec<String>), InvalidChange> {
-    let (mut out, mut unchanged, mut error) = (String::with_capacity(row.len()), Vec::new(), None);
+    let mut out = String::with_capacity(row.len());
+    let mut unchanged = Vec::new();
+    let mut error = None;
     let mut old_fields = None;
     out.push('{');
     // Cannot fail: the row was scanned as part of its record.
@@ -479,7 +487,8 @@ mod tests {
     fn a_tombstone_deletes_only_if_it_follows_no_delete() {
         let key =
             r#"{"schema":{"fields":[{"name":"io.debezium.time.Date","field":"day"}]},"payload":{"day":0}}"#;
-        let (mut decoder, tombstone) = (Decoder::default(), message(key, "[]", "null"));
+        let mut decoder = Decoder::default();
+        let tombstone = message(key, "[]", "null");
         row(&mut decoder, &message(key, "[]", r#"{"op":"d","before":{"day":0},"source":{}}"#));
         assert_eq!(decoder.decode(tombstone.as_bytes()), Ok(Some(Event::Ignored)));
         let key = r#"{"day":"1970-01-01"}"#.to_owned();
@@ -507,8 +516,8 @@ mod tests {
     fn a_row_is_taken_out_of_kafka_connects_wrapper() {
         let schema =
             r#"{"type":"struct","fields":[{"type":"int32","name":"io.debezium.time.Date","field":"day"}]}"#;
-        let (mut decoder, wrap) =
-            (Decoder::default(), |row| format!(r#"{{"schema":{schema},"payload":{row}}}"#));
+        let mut decoder = Decoder::default();
+        let wrap = |row| format!(r#"{{"schema":{schema},"payload":{row}}}"#);
         let plain = decoder.plain_row(wrap(r#"{"day":1}"#).as_bytes());
         assert_eq!(plain, Ok(Some(r#"{"day":"1970-01-02"}"#.to_owned())));
         assert_eq!(decoder.plain_row(br#"{"schema":"v2","payload":{"day":1}}"#), Ok(None));

@@ -48,6 +48,12 @@ pub(super) fn parse_op(row: &ObjectFields) -> Option<Op> {
         ("true", _) | (_, Some("d")) => Some(Op::Delete),
         (_, Some("u")) => Some(Op::Update),
         ("false", _) | (_, Some("c" | "r")) => Some(Op::Insert),
-        _ => row.0.iter().any(|(_, value)| is_unavailable(*value)).then_some(Op::Insert),
+        _ => {
+            if row.0.iter().any(|(_, value)| is_unavailable(*value)) {
+                Some(Op::Insert)
+            } else {
+                None
+            }
+        }
     }
 }

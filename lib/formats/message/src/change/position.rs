@@ -188,7 +188,7 @@ impl FromStr for Position {
                 None if offset.is_empty() => None,
                 None => return Err(()),
             },
-            time_us: (!time_us.is_empty()).then(|| time_us.parse().map_err(drop)).transpose()?,
+            time_us: if time_us.is_empty() { None } else { Some(time_us.parse().map_err(drop)?) },
             gtid: match origin {
                 "" => None,
                 origin => Some(Arc::new((origin.to_owned(), number.parse().map_err(drop)?))),

@@ -14,11 +14,13 @@ impl Scanner<'_> {
     /// Adds an edge to `state` for the bytes up to the next value. Returns `None` if they are invalid or do not fit.
     #[cold]
     pub(super) fn learn_edge(mut self, root: &PathNode, cache: &mut ShapeCache, state: u32) -> Option<()> {
-        let (start, mut position) = (self.pos, cache.position_to_extend(state)?);
+        let start = self.pos;
+        let mut position = cache.position_to_extend(state)?;
         let limit = self.bytes.len().min(start + MAX_EDGE_BYTES);
         self.bytes = &self.bytes
             [..memchr::memchr(b'\n', &self.bytes[start..limit]).map_or(limit, |length| start + length)];
-        let (mut keys, mut stale_slots) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut stale_slots = Vec::new();
         self.pos += usize::from(position.is_in_string);
         let (kind, slot) = self.scan_to_value(root, &mut position, &mut keys, &mut stale_slots)?;
         position.is_in_string = kind == ValueKind::String;
@@ -54,7 +56,7 @@ impl Scanner<'_> {
             self.skip_whitespace();
             let Some(&closer) = closers.last() else {
                 let is_at_end = matches!(self.text.as_bytes().get(self.pos), None | Some(b'\n'));
-                return is_at_end.then_some((ValueKind::End, None));
+                return if is_at_end { Some((ValueKind::End, None)) } else { None };
             };
             let needs_comma = !std::mem::take(&mut is_first);
             if self.consume_if(closer) {
@@ -88,12 +90,16 @@ impl Scanner<'_> {
                     slot,
                 ));
             }
-            (closers.len() < MAX_DEPTH as usize).then_some(())?;
+            if closers.len() >= MAX_DEPTH as usize {
+                return None;
+            }
             if slot.is_some() {
                 // Only the general scanner selects both an object and its fields.
-                return node?.children.is_empty().then_some((ValueKind::Container, slot));
+                return if node?.children.is_empty() { Some((ValueKind::Container, slot)) } else { None };
             }
-            path.extend(child.map(|(index, _)| index).filter(|_| first_byte == b'{'));
+            if first_byte == b'{' {
+                path.extend(child.map(|(index, _)| index));
+            }
             closers.push(if first_byte == b'{' { b'}' } else { b']' });
             self.pos += 1;
             is_first = true;

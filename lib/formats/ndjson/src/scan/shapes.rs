@@ -35,9 +35,11 @@ impl<'a> Scanner<'a> {
         keys: &[Literal],
         mut visit: impl FnMut(usize, Value<'a>) -> bool,
     ) -> bool {
-        let (text, bytes) = (self.text, self.bytes);
+        let text = self.text;
+        let bytes = self.bytes;
         let skip_space = |pos: usize| pos + usize::from(bytes.get(pos) == Some(&b' '));
-        let (mut pos, mut is_closed) = (1, false);
+        let mut pos = 1;
+        let mut is_closed = false;
         if bytes.first() != Some(&b'{') {
             return false;
         }
@@ -48,14 +50,16 @@ impl<'a> Scanner<'a> {
                 if bytes.get(start) == Some(&b'"') {
                     self.pos = start + 1;
                     let Ok(has_escapes) = self.scan_string() else { return false };
-                    (value, pos) =
-                        (Value::Text(RawString { quoted: &text[start..self.pos], has_escapes }), self.pos);
+                    value = Value::Text(RawString { quoted: &text[start..self.pos], has_escapes });
+                    pos = self.pos;
                 } else if let Some(end) = simple_scalar_end(bytes, start) {
-                    (value, pos) = (simple_value(&text[start..end]), end);
+                    value = simple_value(&text[start..end]);
+                    pos = end;
                 } else {
                     self.pos = start;
                     let Ok(scanned_value) = self.scan_value(1) else { return false };
-                    (value, pos) = (scanned_value, self.pos);
+                    value = scanned_value;
+                    pos = self.pos;
                 }
                 match bytes.get(pos) {
                     Some(b',') => pos = skip_space(pos + 1),
@@ -103,9 +107,11 @@ impl Walk {
         edges: &[Edge],
         slots: &mut [Value<'a>],
     ) -> bool {
-        let (mut rest, mut index) = (&text.as_bytes()[self.pos..], self.state);
+        let mut rest = &text.as_bytes()[self.pos..];
+        let mut index = self.state;
         let mut padded = [0; BLOCK_BYTES];
-        let (Self { mut state, mut key_union, mut key_sum, .. }, mut is_done) = (*self, false);
+        let Self { mut state, mut key_union, mut key_sum, .. } = *self;
+        let mut is_done = false;
         while let Some(edge) = edges.get(index as usize) {
             index = edge.alternative;
             if !edge.literal.matches_block(instructions, first_block(rest, &mut padded))
@@ -142,7 +148,8 @@ impl Walk {
                 if !matches!(value.first(), None | Some(b'\n')) {
                     continue;
                 }
-                (rest, is_done) = (value, true);
+                rest = value;
+                is_done = true;
             } else {
                 let mut length =
                     if edge.kind == ValueKind::Scalar { simple_scalar_end(value, 0) } else { None };
@@ -155,8 +162,10 @@ impl Walk {
                     *slot = simple_value(&text[start()..start() + length]);
                 }
             }
-            (state, index) = (edge.target, edge.target);
-            (key_union, key_sum) = (key_union | edge.key_bits, key_sum.wrapping_add(edge.key_bits));
+            state = edge.target;
+            index = edge.target;
+            key_union |= edge.key_bits;
+            key_sum = key_sum.wrapping_add(edge.key_bits);
         }
         *self = Self { pos: text.len() - rest.len(), state, key_union, key_sum };
         is_done
@@ -181,8 +190,10 @@ fn first_block<'b>(bytes: &'b [u8], padded: &'b mut Block) -> &'b Block {
 #[inline(never)]
 fn enter_edge(edge: &Edge, bytes: &[u8], slots: &mut [Value]) -> bool {
     let is_match = edge.literal.is_prefix_of(bytes);
-    for slot in edge.stale_slots.iter().filter(|_| is_match) {
-        slots[*slot] = Value::Missing;
+    if is_match {
+        for slot in &edge.stale_slots {
+            slots[*slot] = Value::Missing;
+        }
     }
     is_match
 }
@@ -203,7 +214,9 @@ fn other_value_length(text: &str, start: usize, edge: &Edge) -> Option<usize> {
         (ValueKind::Container, b'{' | b'[') => {
             scanner.skip_value(edge.level.into()).ok()?;
             // To the scanner a newline is whitespace.
-            memchr::memchr(b'\n', &scanner.bytes[start..scanner.pos]).is_none().then_some(())?;
+            if memchr::memchr(b'\n', &scanner.bytes[start..scanner.pos]).is_some() {
+                return None;
+            }
         }
         (ValueKind::Scalar, first) if first != b'"' => scanner.skip_scalar(first).ok()?,
         _ => return None,
@@ -226,7 +239,8 @@ pub(super) fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
                 + 5 * usize::from(chunk.starts_with(b"false"));
             return (length > 0).then_some(start + length);
         }
-        (mask, first_digit) = (mask - 1, 1);
+        mask -= 1;
+        first_digit = 1;
     }
     let mut length = mask.trailing_zeros() as usize;
     if chunk[first_digit] == b'0' && length > first_digit + 1 {

@@ -100,7 +100,7 @@ fn the_fast_path_agrees_with_the_general_scanner() {
         ] {
             let json_text = [*value, suffix].concat();
             let mut scanner = Scanner::from_text(&json_text);
-            let general_end = scanner.scan_value(1).is_ok().then_some(scanner.pos);
+            let general_end = if scanner.scan_value(1).is_ok() { Some(scanner.pos) } else { None };
             let fast_end = simple_scalar_end(json_text.as_bytes(), 0);
             assert!(fast_end.is_none() || fast_end == general_end, "{json_text}");
             assert!(

@@ -115,7 +115,8 @@ fn group_bars(series_set: &SeriesSet) -> Result<Vec<BarGroup>> {
 /// Draws bars on a time axis. Their width follows from the shortest interval between two groups.
 fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scale: Scale, x_name: &str) {
     let times: Vec<_> = groups.iter().filter_map(|group| group.category.axis_value()).collect();
-    let (min, max) = (times.first().copied().unwrap_or_default(), times.last().copied().unwrap_or_default());
+    let min = times.first().copied().unwrap_or_default();
+    let max = times.last().copied().unwrap_or_default();
     let shortest_interval =
         times.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| *gap > 0.0).fold(f64::MAX, f64::min);
     let interval = if shortest_interval >= f64::MAX { 3.6e9 } else { shortest_interval };
@@ -154,8 +155,10 @@ fn draw_vertical_group(
     let mut x = center - group_width / 2.0;
     for (series_index, (bar, name)) in group.bar_values.iter().zip(names).enumerate() {
         if let Some(value) = bar {
-            let (baseline, tip) = (y_scale.position(0.0), y_scale.position(*value));
-            let (y, bar_height) = (baseline.min(tip), (baseline - tip).abs());
+            let baseline = y_scale.position(0.0);
+            let tip = y_scale.position(*value);
+            let y = baseline.min(tip);
+            let bar_height = (baseline - tip).abs();
             // A bar this low cannot be read off the axis.
             let label = scale::format_number(*value);
             if *value != 0.0 && bar_height < MIN_READABLE_PIXELS && text_width(&label, 13.0) <= bar_width {
@@ -198,7 +201,8 @@ fn draw_horizontal_bars(
         let mut y = top + row_height * 0.14;
         for (series_index, (bar, name)) in group.bar_values.iter().zip(names).enumerate() {
             if let Some(value) = bar {
-                let (baseline, tip) = (x_scale.position(0.0), x_scale.position(*value));
+                let baseline = x_scale.position(0.0);
+                let tip = x_scale.position(*value);
                 draw_bar(
                     frame,
                     series_index,

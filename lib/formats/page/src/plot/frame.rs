@@ -48,19 +48,22 @@ impl Frame {
             frame.top += 30.0;
         }
         let mut x = MARGIN;
-        for (series_index, name) in legend.iter().enumerate().filter(|_| legend.len() > 1) {
-            let name = ellipsize(name, 260.0, 13.0);
-            let item_width = 20.0 + text_width(&name, 13.0) + 18.0;
-            if x + item_width > CHART_WIDTH - MARGIN && x > MARGIN {
-                (x, frame.top) = (MARGIN, frame.top + LINE_HEIGHT);
+        if legend.len() > 1 {
+            for (series_index, name) in legend.iter().enumerate() {
+                let name = ellipsize(name, 260.0, 13.0);
+                let item_width = 20.0 + text_width(&name, 13.0) + 18.0;
+                if x + item_width > CHART_WIDTH - MARGIN && x > MARGIN {
+                    x = MARGIN;
+                    frame.top += LINE_HEIGHT;
+                }
+                let _ = write!(
+                    frame.svg,
+                    r#"<rect class="f{series_index}" x="{x:.0}" y="{:.0}" width="14" height="10" rx="2"/>"#,
+                    frame.top + 3.0
+                );
+                frame.draw_text((x + 20.0, frame.top + 12.0), "class=\"name\"", &name);
+                x += item_width;
             }
-            let _ = write!(
-                frame.svg,
-                r#"<rect class="f{series_index}" x="{x:.0}" y="{:.0}" width="14" height="10" rx="2"/>"#,
-                frame.top + 3.0
-            );
-            frame.draw_text((x + 20.0, frame.top + 12.0), "class=\"name\"", &name);
-            x += item_width;
         }
         frame.top += if legend.len() > 1 { LINE_HEIGHT + 6.0 } else { 0.0 };
         if !y_name.is_empty() {
@@ -150,7 +153,8 @@ impl Frame {
     /// Returns the complete SVG document.
     pub(crate) fn finish(self, title: &str, description: &str) -> String {
         let height = self.bottom + MARGIN - 6.0;
-        let (mut light_css, mut dark_css) = (String::new(), String::new());
+        let mut light_css = String::new();
+        let mut dark_css = String::new();
         for (series_index, (on_light, on_dark)) in SERIES_COLOURS.iter().enumerate() {
             for (style, colour) in [(&mut light_css, on_light), (&mut dark_css, on_dark)] {
                 let _ = write!(style, ".f{series_index}{{fill:{colour}}}.l{series_index}{{stroke:{colour}}}");

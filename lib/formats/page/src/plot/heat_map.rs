@@ -34,7 +34,8 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     let categories_of = |column: usize| {
         axis_categories(data.rows.iter().map(|row| &row[column]).collect(), data.columns[column].kind)
     };
-    let (x_values, y_values) = (categories_of(0), categories_of(1));
+    let x_values = categories_of(0);
+    let y_values = categories_of(1);
     for (categories, limit) in [(&x_values, MAX_COLUMNS), (&y_values, MAX_ROWS)] {
         if categories.len() > limit {
             return Err(Error::TooMany { items: "values of a side", count: categories.len(), max: limit });
@@ -69,7 +70,8 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             return Err(Error::DuplicateValue(cell_labels.join(", ")));
         }
         let fraction = if max > min { (value - min) / (max - min) } else { 1.0 };
-        let (x, y) = (frame.left + cell_width * to_f64(x), frame.top + cell_height * to_f64(y));
+        let x = frame.left + cell_width * to_f64(x);
+        let y = frame.top + cell_height * to_f64(y);
         let gap = if cell_width > 6.0 { 1.0 } else { -0.3 };
         let _ = write!(
             frame.svg,
@@ -94,9 +96,21 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         let y = frame.top + cell_height * (to_f64(index) + 0.5) + 4.5;
         frame.draw_text((frame.left - 8.0, y), r#"class="name" text-anchor="end""#, label);
     }
-    let column_center = |index: usize| frame.left + cell_width * (to_f64(index) + 0.5);
+    draw_column_axis(&mut frame, &data.columns[0], &x_values, cell_width);
+    let description = format!(
+        "{value_name} by {column_axis_name} and {row_axis_name}, {} to {}",
+        scale::format_number(min),
+        scale::format_number(max)
+    );
+    Ok(frame.finish(&data.title, &description))
+}
+
+/// Labels the columns: many times with ticks, and anything else one by one.
+fn draw_column_axis(frame: &mut Frame, column: &super::Column, x_values: &[Value], cell_width: f64) {
+    let left = frame.left;
+    let column_center = |index: usize| left + cell_width * (to_f64(index) + 0.5);
     if let (ColumnKind::Time, Some(first_time), Some(last_time)) =
-        (data.columns[0].kind, x_values[0].axis_value(), x_values[x_values.len() - 1].axis_value())
+        (column.kind, x_values[0].axis_value(), x_values[x_values.len() - 1].axis_value())
         && x_values.len() > 12
     {
         let x_scale = Scale {
@@ -110,19 +124,13 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             .iter()
             .map(|tick| (x_scale.position(tick.value), &*tick.label, tick.sublabel.as_deref()))
             .collect();
-        frame.draw_x_axis(&format!("{column_axis_name} (UTC)"), &x_labels);
+        frame.draw_x_axis(&format!("{} (UTC)", column.name), &x_labels);
     } else {
         let labels: Vec<_> = x_values.iter().map(|value| ellipsize(&value.label(), 160.0, 13.0)).collect();
         let x_labels: Vec<_> =
             labels.iter().enumerate().map(|(index, label)| (column_center(index), &**label, None)).collect();
-        frame.draw_x_axis(column_axis_name, &x_labels);
+        frame.draw_x_axis(&column.name, &x_labels);
     }
-    let description = format!(
-        "{value_name} by {column_axis_name} and {row_axis_name}, {} to {}",
-        scale::format_number(min),
-        scale::format_number(max)
-    );
-    Ok(frame.finish(&data.title, &description))
 }
 
 /// Returns the sorted, distinct values of an axis. Gaps in evenly spaced times are filled in.
@@ -158,7 +166,8 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
 
 fn draw_colour_legend(frame: &mut Frame, name: &str, min: f64, max: f64) {
     let label = ellipsize(name, 300.0, 13.0);
-    let (min_label, max_label) = (scale::format_number(min), scale::format_number(max));
+    let min_label = scale::format_number(min);
+    let max_label = scale::format_number(max);
     let mut x = 24.0;
     for text in [&*label, &*min_label] {
         frame.draw_text((x, frame.top + 12.0), if text == label { r#"class="name""# } else { "" }, text);
@@ -187,7 +196,8 @@ fn gradient_colour(fraction: f64) -> String {
         (1..GRADIENT_STOPS.len() - 1).rev().find(|index| to_f64(*index) <= position).unwrap_or(0);
     let weight = position - to_f64(lower_stop);
     let [red, green, blue] = [0, 1, 2].map(|channel| {
-        let (low, high) = (GRADIENT_STOPS[lower_stop][channel], GRADIENT_STOPS[lower_stop + 1][channel]);
+        let low = GRADIENT_STOPS[lower_stop][channel];
+        let high = GRADIENT_STOPS[lower_stop + 1][channel];
         low + (high - low) * weight
     });
     format!("rgb({red:.0},{green:.0},{blue:.0})")

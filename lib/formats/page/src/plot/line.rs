@@ -90,17 +90,19 @@ fn draw_series(
         }
         let _ = write!(frame.svg, r#"<path class="line l{series_index}" d="{path}"/>"#);
     }
-    for (x, label, y) in points.iter().filter(|_| has_markers) {
-        let Some(y) = y else { continue };
-        let _ = write!(
-            frame.svg,
-            r#"<circle class="f{series_index} ring" cx="{:.1}" cy="{:.1}" r="4"><title>{}, {}: {}</title></circle>"#,
-            x_scale.position(*x),
-            y_position(*y),
-            escape_xml(&series.name),
-            escape_xml(&label.label()),
-            scale::format_number(*y)
-        );
+    if has_markers {
+        for (x, label, y) in &points {
+            let Some(y) = y else { continue };
+            let _ = write!(
+                frame.svg,
+                r#"<circle class="f{series_index} ring" cx="{:.1}" cy="{:.1}" r="4"><title>{}, {}: {}</title></circle>"#,
+                x_scale.position(*x),
+                y_position(*y),
+                escape_xml(&series.name),
+                escape_xml(&label.label()),
+                scale::format_number(*y)
+            );
+        }
     }
 }
 

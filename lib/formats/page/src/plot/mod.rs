@@ -105,7 +105,13 @@ impl Value {
     fn axis_value(&self) -> Option<f64> {
         match self {
             // Clamp so that the difference of two values cannot overflow.
-            Self::Number(number) => number.is_finite().then(|| number.clamp(-1e300, 1e300)),
+            Self::Number(number) => {
+                if number.is_finite() {
+                    Some(number.clamp(-1e300, 1e300))
+                } else {
+                    None
+                }
+            }
             Self::Time(time) => SUPPORTED_TIMES_US.contains(time).then_some(*time as f64),
             Self::Null | Self::Text(_) => None,
         }
@@ -225,7 +231,9 @@ mod tests {
             prop::collection::vec(row, 0..12).prop_map(move |generated| {
                 let columns = columns.iter().map(|(name, kind)| Column::new(&**name, *kind)).collect();
                 let mut chart_data = ChartData::new("<&>", columns);
-                generated.into_iter().for_each(|row| chart_data.push(row));
+                for row in generated {
+                    chart_data.push(row);
+                }
                 chart_data
             })
         })

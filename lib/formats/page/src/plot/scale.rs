@@ -31,7 +31,8 @@ impl Scale {
         let (mut min, mut max) = (min.min(max), max.max(min));
         // Include zero if it is close to the data.
         if include_zero || (min > 0.0 && min < max * 0.6) || (max < 0.0 && max > min * 0.6) {
-            (min, max) = (min.min(0.0), max.max(0.0));
+            min = min.min(0.0);
+            max = max.max(0.0);
         }
         if max - min <= max.abs().max(min.abs()) * 1e-9 {
             let padding = if max == 0.0 { 1.0 } else { max.abs() * 0.1 };
@@ -39,7 +40,8 @@ impl Scale {
                 if include_zero { (min.min(0.0), max.max(padding)) } else { (min - padding, max + padding) };
         }
         let step = nice_step((max - min) / to_f64(tick_count));
-        let (first_multiple, last_multiple) = ((min / step + 1e-9).floor(), (max / step - 1e-9).ceil());
+        let first_multiple = (min / step + 1e-9).floor();
+        let last_multiple = (max / step - 1e-9).ceil();
         let scale = Self { min: first_multiple * step, max: last_multiple * step, start: 0.0, end: 1.0 };
         let mut ticks = Vec::new();
         let mut multiple = first_multiple;
@@ -75,8 +77,10 @@ impl LogAxis {
         let has_flat_series = lowest_peak > 0.0 && max >= lowest_peak * Self::MIN_RATIO;
         if min >= Self::MIN_VALUE && (has_flat_series || max >= min * 10.0 * Self::MIN_RATIO) {
             Some(Self { offset: 0.0 })
+        } else if min == 0.0 && has_flat_series && lowest_peak >= 1.0 {
+            Some(Self { offset: 1.0 })
         } else {
-            (min == 0.0 && has_flat_series && lowest_peak >= 1.0).then_some(Self { offset: 1.0 })
+            None
         }
     }
 
@@ -87,8 +91,8 @@ impl LogAxis {
     /// Returns the scale of the projected values, with ticks at powers of ten.
     #[expect(clippy::cast_possible_truncation, reason = "exponents of finite numbers are small")]
     pub(crate) fn scale(self, min: f64, max: f64) -> (Scale, Vec<Tick>) {
-        let (first, last) =
-            (min.max(self.offset * 10.0).log10().floor() as i32, max.log10().ceil().min(308.0) as i32);
+        let first = min.max(self.offset * 10.0).log10().floor() as i32;
+        let last = max.log10().ceil().min(308.0) as i32;
         let step = usize::try_from((last - first) / 8).unwrap_or_default() + 1;
         let powers = (first..=last).step_by(step).map(|exponent| 10_f64.powi(exponent));
         let values = (self.offset > 0.0).then_some(0.0).into_iter().chain(powers);
@@ -170,8 +174,8 @@ pub(crate) fn format_time(time_us: i64) -> String {
     let mut timestamp = String::new();
     time::write_rfc3339(time_us, &mut timestamp);
     let timestamp = timestamp.trim_end_matches('Z').replace('T', " ");
-    let timestamp = timestamp.strip_suffix(":00").unwrap_or(&timestamp);
-    timestamp.strip_suffix(" 00:00").unwrap_or(timestamp).to_owned()
+    let timestamp = timestamp.trim_suffix(":00");
+    timestamp.trim_suffix(" 00:00").to_owned()
 }
 
 const SECOND_US: i64 = 1_000_000;
@@ -182,7 +186,8 @@ const TICK_INTERVALS_SECS: [i64; 15] =
 /// Returns about `max_ticks` ticks between two times, at whole minutes, hours, days, months or years.
 #[expect(clippy::cast_possible_truncation, reason = "charts do not need microsecond precision")]
 pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
-    let (start, end) = (start as i64, end as i64);
+    let start = start as i64;
+    let end = end as i64;
     let min_step = (end - start) / i64::try_from(max_ticks.max(1)).unwrap_or(1);
     let day_intervals_secs = [1, 2, 7, 14].map(|day_intervals_secs| day_intervals_secs * 86_400);
     let fixed_steps = TICK_INTERVALS_SECS
@@ -255,8 +260,11 @@ fn label_time_ticks(
         let mut timestamp = String::new();
         time::write_rfc3339(*tick_time, &mut timestamp);
         let current_sublabel = sublabel(&timestamp);
-        let changed_sublabel = (!current_sublabel.is_empty() && current_sublabel != previous_sublabel)
-            .then(|| current_sublabel.clone());
+        let changed_sublabel = if !current_sublabel.is_empty() && current_sublabel != previous_sublabel {
+            Some(current_sublabel.clone())
+        } else {
+            None
+        };
         previous_sublabel = current_sublabel;
         Tick { value: *tick_time as f64, label: label(&timestamp), sublabel: changed_sublabel }
     };

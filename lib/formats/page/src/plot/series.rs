@@ -70,7 +70,8 @@ impl ChartData {
             return Err(Error::TooMany { items: "series", count: series.len(), max: MAX_SERIES });
         }
         let x_column = (self.columns[x_index].name.clone(), self.columns[x_index].kind);
-        let y_name = (value_columns.len() == 1).then(|| self.columns[value_columns[0]].name.clone());
+        let y_name =
+            if value_columns.len() == 1 { Some(self.columns[value_columns[0]].name.clone()) } else { None };
         Ok(SeriesSet { x_column, y_name, series })
     }
 }

@@ -18,8 +18,8 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         let columns = data.columns.iter().enumerate();
         columns.filter(move |(_, column)| column.kind == kind).map(|(index, _)| index)
     };
-    let (mut time_columns, mut text_columns) =
-        (columns_of_kind(ColumnKind::Time), columns_of_kind(ColumnKind::Text));
+    let mut time_columns = columns_of_kind(ColumnKind::Time);
+    let mut text_columns = columns_of_kind(ColumnKind::Text);
     let (Some(start_column), Some(end_column), Some(name_column)) =
         (time_columns.next(), time_columns.next(), text_columns.next())
     else {
@@ -39,15 +39,16 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     if earliest_time > latest_time {
         return Err(Error::Empty);
     }
-    let (mut names, mut kinds) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut kinds = Vec::new();
     let mut spans = Vec::new();
     for row in &data.rows {
         let Some(starts_at) = row[start_column].axis_value() else { continue };
         // A span without an end is still running, so it extends to the latest time.
         let ends_at = row[end_column].axis_value().unwrap_or(latest_time).max(starts_at);
         let kind = kind_column.map_or_else(String::new, |column| row[column].label().into_owned());
-        let (row, kind) =
-            (intern(&mut names, row[name_column].label().into_owned()), intern(&mut kinds, kind));
+        let row = intern(&mut names, row[name_column].label().into_owned());
+        let kind = intern(&mut kinds, kind);
         spans.push((row, kind, starts_at, ends_at));
     }
     for (items, count, max) in
@@ -81,10 +82,12 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         );
     }
     for (row, kind, starts_at, ends_at) in spans {
-        let (x, y) = (x_scale.position(starts_at), frame.top + ROW_HEIGHT * to_f64(row) + 4.0);
+        let x = x_scale.position(starts_at);
+        let y = frame.top + ROW_HEIGHT * to_f64(row) + 4.0;
         let bar_width = (x_scale.position(ends_at) - x).max(MIN_BAR_WIDTH);
         let seconds = scale::format_number((ends_at - starts_at) / 1e6);
-        let (row_name, kind_name) = (escape_xml(&names[row]), escape_xml(&kinds[kind]));
+        let row_name = escape_xml(&names[row]);
+        let kind_name = escape_xml(&kinds[kind]);
         let _ = write!(
             frame.svg,
             r#"<rect class="f{kind}" x="{x:.1}" y="{y:.1}" width="{bar_width:.1}" height="{:.1}" rx="2"><title>{row_name}, {kind_name}: {seconds} s</title></rect>"#,

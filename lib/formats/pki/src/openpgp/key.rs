@@ -67,7 +67,7 @@ impl Key {
     pub fn has_fingerprint(&self, fingerprint: &str) -> bool {
         let normalized_fingerprint = fingerprint.chars().filter(|c| !c.is_whitespace() && *c != ':');
         let normalized_fingerprint: String = normalized_fingerprint.map(|c| c.to_ascii_uppercase()).collect();
-        normalized_fingerprint.strip_prefix("0X").unwrap_or(&normalized_fingerprint) == self.fingerprint
+        normalized_fingerprint.trim_prefix("0X") == self.fingerprint
     }
 }
 

@@ -35,7 +35,9 @@ impl Bundle {
         let blocks = encoding::blocks(content);
         let has_private_key = blocks.iter().any(key::is_private_key);
         let mut bundle = Self { certificates: Vec::new(), damaged_count: 0, has_private_key };
-        blocks.iter().for_each(|block| bundle.add(block));
+        for block in &blocks {
+            bundle.add(block);
+        }
         let has_label = |part: &str| blocks.iter().any(|block| block.label.contains(part));
         if !bundle.certificates.is_empty() {
             Ok(bundle)
@@ -73,14 +75,21 @@ impl Bundle {
 
     /// Describes the damaged certificates; `None` if there are none.
     pub fn damage(&self) -> Option<String> {
-        let (damaged, total) = (self.damaged_count, self.damaged_count + self.certificates.len());
-        (damaged > 0)
-            .then(|| format!("{damaged} of its {total} certificates cannot be read, and is left out"))
+        let damaged = self.damaged_count;
+        let total = self.damaged_count + self.certificates.len();
+        if damaged == 0 {
+            return None;
+        }
+        Some(format!("{damaged} of its {total} certificates cannot be read, and is left out"))
     }
 
     /// Describes what [`Bundle::to_pem`] leaves out of a CA file.
     pub fn omissions(&self) -> impl Iterator<Item = String> {
-        let key = self.has_private_key.then(|| "it also has a private key, which is left out".to_owned());
+        let key = if self.has_private_key {
+            Some("it also has a private key, which is left out".to_owned())
+        } else {
+            None
+        };
         key.into_iter().chain(self.damage())
     }
 }

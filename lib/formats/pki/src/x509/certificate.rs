@@ -126,7 +126,8 @@ impl Certificate {
     /// Returns the parts of the signature, for a verifier with its own choice of algorithms.
     pub fn signature(&self) -> Option<Signature<'_>> {
         let mut parts = fields(&self.der);
-        let (signed_data, algorithm) = (parts.next()?.1, parts.next()?.0.data);
+        let signed_data = parts.next()?.1;
+        let algorithm = parts.next()?.0.data;
         // A bit string starts with the number of its unused bits.
         Some(Signature { signed_data, algorithm, value: parts.next()?.0.data.get(1..)? })
     }
@@ -154,7 +155,8 @@ fn subject_alt_names(parsed: &X509Certificate) -> (Vec<String>, Vec<IpAddr>) {
 }
 
 pub(crate) fn names_and_addresses(general_names: &[GeneralName]) -> (Vec<String>, Vec<IpAddr>) {
-    let (mut names, mut addresses) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut addresses = Vec::new();
     for name in general_names {
         match name {
             GeneralName::DNSName(name) => names.push((*name).to_owned()),

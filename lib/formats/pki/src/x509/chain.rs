@@ -128,7 +128,8 @@ mod tests {
     fn orders_a_chain_and_sets_other_certificates_apart() {
         let root = issue("root", 2050, None);
         let (middle, namesake) = (issue("middle", 2040, Some(&root)), issue("middle", 2030, Some(&root)));
-        let (leaf, stranger) = (issue("leaf", 2045, Some(&middle)), issue("stranger", 2030, None));
+        let leaf = issue("leaf", 2045, Some(&middle));
+        let stranger = issue("stranger", 2030, None);
         let mut parties = [&root, &namesake, &leaf, &middle, &stranger, &middle, &leaf];
         for _ in 0..parties.len() {
             let chain = chain_of(&leaf, &parties).unwrap();

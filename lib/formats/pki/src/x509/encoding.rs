@@ -18,7 +18,8 @@ pub struct Block {
 
 /// Returns the objects in a file's content, and ignores the text around them.
 pub fn blocks(content: &[u8]) -> Vec<Block> {
-    let (mut found, mut rest) = (Vec::new(), content);
+    let mut found = Vec::new();
+    let mut rest = content;
     // The tag of a sequence is also the digit 0, but text has neither the tag of an integer nor that of an identifier.
     for (element, encoded) in elements(content) {
         if element.tag() != Tag::Sequence || !encoded.iter().any(|byte| matches!(byte, 2 | 6)) {
@@ -91,5 +92,8 @@ pub(crate) fn keystore_error(content: &[u8], blocks: &[Block]) -> Option<Error> 
         return Some(Error::JavaKeyStore);
     }
     let is_version_3 = |(version, _): (Any, _)| version.tag() == Tag::Integer && version.data == [3];
-    blocks.iter().any(|block| fields(&block.der).next().is_some_and(is_version_3)).then_some(Error::Pkcs12)
+    if !blocks.iter().any(|block| fields(&block.der).next().is_some_and(is_version_3)) {
+        return None;
+    }
+    Some(Error::Pkcs12)
 }

@@ -154,9 +154,7 @@ impl PublicKey {
     fn from_der(der: &[u8]) -> Option<Self> {
         let Ok(([], key_info)) = SubjectPublicKeyInfo::from_der(der) else { return None };
         let rsa_bits = match key_info.parsed() {
-            Ok(x509_parser::public_key::PublicKey::RSA(key)) => {
-                Some(key.modulus.strip_prefix(&[0]).unwrap_or(key.modulus).len() * 8)
-            }
+            Ok(x509_parser::public_key::PublicKey::RSA(key)) => Some(key.modulus.trim_prefix(&[0]).len() * 8),
             _ => None,
         };
         Some(Self {

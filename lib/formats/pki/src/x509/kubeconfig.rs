@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn finds_cluster_and_user_certificates_with_their_lines() {
-        let (ca, client) = (BASE64.encode(pem("ca").as_bytes()), BASE64.encode(pem("admin").as_bytes()));
+        let ca = BASE64.encode(pem("ca").as_bytes());
+        let client = BASE64.encode(pem("admin").as_bytes());
         let kubeconfig_yaml = format!(
             "kind: Config\nclusters:\n- name: lab\n  cluster:\n    server: https://10.0.0.1:6443\n    certificate-authority-data: {ca}\nusers:\n- name: admin\n  user:\n    client-certificate-data: {client}\n    client-key-data: x\n- name: kubelet\n  user: {{client-certificate: /var/lib/kubelet/pki/kubelet-client-current.pem}}\n- name: token\n  user: {{token: x}}\n"
         );

@@ -42,7 +42,10 @@ impl ServerRequest {
         let organization = info.subject.iter_organization().next()?.as_str().ok()?.to_owned();
         let is_whole = info.subject.iter_attributes().count() == 2
             && dns_names.len() + ip_addresses.len() == names.len();
-        is_whole.then_some(Self { common_name, organization, dns_names, ip_addresses })
+        if !is_whole {
+            return None;
+        }
+        Some(Self { common_name, organization, dns_names, ip_addresses })
     }
 }
 

@@ -14,7 +14,10 @@ pub(super) fn read(text: &str) -> InputDocument {
     let mut in_package = false;
     let mut lines = text.lines();
     while let Some(line) = lines.next() {
-        let Some((tag, value)) = line.split_once(':').filter(|_| !line.starts_with('#')) else { continue };
+        if line.starts_with('#') {
+            continue;
+        }
+        let Some((tag, value)) = line.split_once(':') else { continue };
         let mut tag_value = value.trim().to_owned();
         if let Some(multiline_text) = tag_value.strip_prefix("<text>") {
             let mut multiline_text = multiline_text.to_owned();
@@ -41,7 +44,9 @@ pub(super) fn read(text: &str) -> InputDocument {
             }
             "FileName" | "SnippetSPDXID" | "LicenseID" => in_package = false,
             tag => {
-                if let Some(package) = input_document.packages.last_mut().filter(|_| in_package) {
+                if let Some(package) = input_document.packages.last_mut()
+                    && in_package
+                {
                     package.set_tag(tag, tag_value);
                 }
             }

@@ -41,9 +41,9 @@ fn element_to_json(node: xml::Node) -> Value {
 pub(crate) fn read(document: &Value) -> Vec<Statement> {
     let mut components = HashMap::new();
     index_component(&document["metadata"]["component"], &mut components);
-    array_field(document, "components")
-        .iter()
-        .for_each(|component| index_component(component, &mut components));
+    for component in array_field(document, "components") {
+        index_component(component, &mut components);
+    }
     let document_timestamp = string_field(&document["metadata"], "timestamp");
     array_field(document, "vulnerabilities")
         .iter()
@@ -54,7 +54,9 @@ pub(crate) fn read(document: &Value) -> Vec<Statement> {
 fn index_component(component: &Value, components: &mut HashMap<String, String>) {
     let name = string_field(component, "purl").or_else(|| string_field(component, "name"));
     components.extend(string_field(component, "bom-ref").zip(name));
-    array_field(component, "components").iter().for_each(|child| self::index_component(child, components));
+    for child in array_field(component, "components") {
+        self::index_component(child, components);
+    }
 }
 
 /// Converts a vulnerability to a statement. Returns `None` if it has no analysis state.

@@ -153,8 +153,8 @@ impl Product {
 
 /// Strips an `https://` or `docker://` prefix from an image name.
 fn strip_scheme(name: &str) -> &str {
-    let name = name.strip_prefix("https://").unwrap_or(name);
-    name.strip_prefix("docker://").unwrap_or(name)
+    let name = name.trim_prefix("https://");
+    name.trim_prefix("docker://")
 }
 
 /// Returns whether two references name the same image after normalizing the registry. If `declared` has no
@@ -225,7 +225,7 @@ pub(crate) fn package_keys(package: &Package) -> Vec<String> {
 
 /// Returns whether the URL in a statement matches a package, allowing for differences in spelling.
 fn matches_purl(declared: &Purl, actual: &Purl, package: &Package) -> bool {
-    let version = |version: &str| version.strip_prefix('v').unwrap_or(version).to_owned();
+    let version = |version: &str| version.trim_prefix('v').to_owned();
     let is_source = declared.qualifier("arch").is_some_and(|arch| arch == "src" || arch == "source");
     let actual = match &package.source_name {
         Some(source) if is_source => {

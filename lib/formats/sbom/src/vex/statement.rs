@@ -108,7 +108,9 @@ impl Vex {
         }
         let mut vulnerability_ids: HashMap<String, Vec<usize>> = HashMap::new();
         for (names, id) in ids_by_names {
-            names.into_iter().for_each(|name| vulnerability_ids.entry(name).or_default().push(id));
+            for name in names {
+                vulnerability_ids.entry(name).or_default().push(id);
+            }
         }
         Self { statements, vulnerability_ids, product_index }
     }
@@ -184,7 +186,8 @@ mod tests {
     #[test]
     fn lookup_skips_unrelated_statements() {
         let statement = |number: usize, package: usize| {
-            let (cve, package) = (format!("CVE-2023-{number:04}"), format!("pkg:deb/debian/libssl{package}"));
+            let cve = format!("CVE-2023-{number:04}");
+            let package = format!("pkg:deb/debian/libssl{package}");
             serde_json::json!({"vulnerability": {"name": cve}, "products": [{"@id": package}], "status": "fixed"})
         };
         let document = |statements: Vec<Value>| {

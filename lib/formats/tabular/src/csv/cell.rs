@@ -98,7 +98,13 @@ impl Kind {
         match self {
             Self::Text => Some(ColumnType::Text),
             Self::Unused => None,
-            Self::Number { has_non_finite, .. } => has_non_finite.then_some(ColumnType::Double),
+            Self::Number { has_non_finite, .. } => {
+                if has_non_finite {
+                    Some(ColumnType::Double)
+                } else {
+                    None
+                }
+            }
             Self::Bool => Some(ColumnType::Bool),
             Self::Date { has_time, .. } => {
                 Some(if has_time { ColumnType::Timestamp } else { ColumnType::Date })
@@ -200,8 +206,10 @@ pub(crate) fn parse_bool(cell: &str) -> Option<bool> {
     let is_any = |words: &[&str]| words.iter().any(|word| cell.eq_ignore_ascii_case(word));
     if is_any(&["true", "wahr", "vrai", "verdadero", "vero", "verdadeiro", "waar"]) {
         Some(true)
+    } else if is_any(&["false", "falsch", "faux", "falso", "onwaar"]) {
+        Some(false)
     } else {
-        is_any(&["false", "falsch", "faux", "falso", "onwaar"]).then_some(false)
+        None
     }
 }
 

@@ -53,11 +53,12 @@ impl<'a> Date<'a> {
         if mark == '.' && first.len() == 4 && second.len() + third.len() < 4 {
             return None;
         }
-        let (year, day) = (number(year, 4..=4)?, number(day, 1..=2)?);
+        let year = number(year, 4..=4)?;
+        let day = number(day, 1..=2)?;
         let exists = (1..=12).contains(&month)
             && civil_from_days(days_from_civil(year, month, day)) == (year, month, day);
         let time = if rest.is_empty() { None } else { Some(Time::parse(rest)?) };
-        exists.then_some(Self { year, month, day, time })
+        if exists { Some(Self { year, month, day, time }) } else { None }
     }
 
     pub(crate) fn has_time(&self) -> bool {
@@ -85,24 +86,26 @@ impl<'a> Time<'a> {
         let (minute, rest) = rest.split_at_checked(2)?;
         let (second, rest) =
             rest.strip_prefix(':').map_or(Some(("00", rest)), |rest| rest.split_at_checked(2))?;
-        let (mut hour, minute, second) =
-            (number(hour, 1..=2)?, number(minute, 2..=2)?, number(second, 2..=2)?);
+        let mut hour = number(hour, 1..=2)?;
+        let minute = number(minute, 2..=2)?;
+        let second = number(second, 2..=2)?;
         let mut suffix = rest;
         for (half, first_hour) in [("AM", 0), ("am", 0), ("PM", 12), ("pm", 12)] {
             if let Some(fraction) = rest.strip_suffix(half) {
-                (1..=12).contains(&hour).then_some(())?;
-                (hour, suffix) = (hour % 12 + first_hour, fraction.trim_end());
+                if !(1..=12).contains(&hour) {
+                    return None;
+                }
+                hour = hour % 12 + first_hour;
+                suffix = fraction.trim_end();
             }
         }
         let has_valid_suffix = suffix.is_empty()
             || !suffix.contains(char::is_control)
                 && values::time::parse_micros(&format!("1970-01-01T00:00:00{suffix}")).is_some();
-        (hour < 24 && minute < 60 && second <= 60 && has_valid_suffix).then_some(Self {
-            hour,
-            minute,
-            second,
-            suffix,
-        })
+        if hour >= 24 || minute >= 60 || second > 60 || !has_valid_suffix {
+            return None;
+        }
+        Some(Self { hour, minute, second, suffix })
     }
 }
 
@@ -113,15 +116,20 @@ fn split_word(text: &str) -> (&str, &str) {
 /// Splits off the mark between two parts of a date, with a space after it.
 fn split_mark(text: &str) -> Option<(char, &str)> {
     let mark = text.chars().next().filter(|mark| "./-, ".contains(*mark))?;
-    Some((mark, text[1..].strip_prefix(' ').unwrap_or(&text[1..])))
+    Some((mark, text[1..].trim_prefix(' ')))
 }
 
 fn number(text: &str, digits: std::ops::RangeInclusive<usize>) -> Option<i64> {
-    (digits.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit()))
-        .then(|| text.parse().ok())?
+    if !digits.contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    text.parse().ok()
 }
 
 fn month_by_name(word: &str) -> Option<i64> {
     let is_month = |name: &str| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
-    (word.len() >= 3).then(|| (1..).zip(MONTHS).find(|(_, name)| is_month(name)).map(|(month, _)| month))?
+    if word.len() < 3 {
+        return None;
+    }
+    (1..).zip(MONTHS).find(|(_, name)| is_month(name)).map(|(month, _)| month)
 }

@@ -57,9 +57,11 @@ fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
         measures[measures.len() / 2]
     };
     let value_count = |row: &Row| row.values().count();
-    let (usual_values, usual_width) = (median(value_count), median(|row| row.cells.len()));
+    let usual_values = median(value_count);
+    let usual_width = median(|row| row.cells.len());
     let looks_like_title = |index: usize| {
-        let (row, count) = (&rows[index], value_count(&rows[index]));
+        let row = &rows[index];
+        let count = value_count(&rows[index]);
         let first_value = row.values().next().map_or("", |(_, value)| value);
         let is_label =
             first_value.ends_with(':') || row.values().any(|(_, value)| Class::of(value) != Class::Text);
@@ -125,7 +127,7 @@ fn is_data(rows: &[Row]) -> bool {
 #[inline]
 pub(crate) fn is_total_label(cell: &[u8]) -> bool {
     matches!(cell, [b'T' | b't' | b'S' | b's' | b'G' | b'g', ..]) && {
-        let label = cell.strip_suffix(b":").unwrap_or(cell);
+        let label = cell.trim_suffix(b":");
         TOTAL_LABELS.iter().any(|word| label.eq_ignore_ascii_case(word.as_bytes()))
     }
 }
@@ -146,10 +148,13 @@ pub(crate) fn headings(names: &[impl AsRef<str>]) -> Vec<Heading> {
     let mut occurrences: HashMap<&str, usize> = HashMap::new();
     let heading = |(index, name): (usize, &&str)| {
         let count = occurrences.entry(names[index]).and_modify(|count| *count += 1).or_insert(1);
-        let mut unique_name = match *count {
-            _ if name.is_empty() => format!("column_{}", index + 1),
-            1 => return Heading { name: (*name).to_owned(), is_unnamed: false },
-            count => format!("{name}_{count}"),
+        let mut unique_name = if name.is_empty() {
+            format!("column_{}", index + 1)
+        } else {
+            match *count {
+                1 => return Heading { name: (*name).to_owned(), is_unnamed: false },
+                count => format!("{name}_{count}"),
+            }
         };
         while !taken.insert(unique_name.clone()) {
             unique_name.push('_');

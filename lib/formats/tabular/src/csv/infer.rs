@@ -64,7 +64,9 @@ impl<'a> Evidence<'a> {
         for (line, value) in values {
             let [first, second] = conventions.map(|convention| read(value, convention));
             evidence.fits = [evidence.fits[0] && first.is_some(), evidence.fits[1] && second.is_some()];
-            evidence.fits.contains(&true).then_some(())?;
+            if !evidence.fits.contains(&true) {
+                return None;
+            }
             if first != second {
                 evidence.first_ambiguous.get_or_insert((*line, value));
             }
@@ -74,7 +76,10 @@ impl<'a> Evidence<'a> {
 
     /// Returns the convention if only one fits.
     fn only<C: Copy>(&self, conventions: [C; 2]) -> Option<C> {
-        (self.fits != [true; 2]).then(|| conventions[usize::from(self.fits[1])])
+        if self.fits == [true; 2] {
+            return None;
+        }
+        Some(conventions[usize::from(self.fits[1])])
     }
 }
 
@@ -171,7 +176,7 @@ pub(crate) fn column_kinds(
             Candidate::Number { evidence, is_declared, has_non_finite } => {
                 let has_point = evidence.first_ambiguous.is_some_and(|(_, value)| value.contains('.'));
                 let expected_mark =
-                    (is_point_file || expects_point && has_point).then_some(DecimalMark::Point);
+                    if is_point_file || expects_point && has_point { Some(DecimalMark::Point) } else { None };
                 let mark = options.decimal_mark.or(evidence.only(MARKS)).or(file_mark).or(expected_mark);
                 if mark.is_none() {
                     require_unambiguous(&evidence, Mismatch::AmbiguousNumber)?;
@@ -224,7 +229,7 @@ fn candidate<'a>(heading: &Heading, index: usize, rows: &'a [Row], options: &Csv
         cells.filter(|(_, cell)| !cell::is_null(cell.as_bytes()) && !cell::is_formula_error(cell)).collect();
     let declared_type = options.declared_type(&heading.name);
     let guess = candidate_as(declared_type, heading, values.clone(), options);
-    let target_type = options.target_type(&heading.name).filter(|_| declared_type.is_none());
+    let target_type = if declared_type.is_none() { options.target_type(&heading.name) } else { None };
     // A guess that suits the target stays, so that the file which created a table is read the same way again.
     let is_suitable = match (target_type, guess) {
         (None, _)
@@ -272,12 +277,16 @@ fn numbers<'a>(values: &[(usize, &'a str)], is_declared: bool) -> Option<Candida
     let evidence = Evidence::collect(&finite, MARKS, |value, mark| {
         let mut json = Vec::new();
         let notation = number::convert(value.as_bytes(), mark, &mut json)?;
-        (is_declared || notation == Notation::Quantity).then_some(json)
+        if is_declared || notation == Notation::Quantity { Some(json) } else { None }
     })?;
     let has_non_finite = finite.len() < values.len();
     // 192.168.100.200 has the digit groups of a number.
     let has_quantity = finite.iter().any(|(_, value)| value.parse::<Ipv4Addr>().is_err());
-    (is_declared || has_quantity).then_some(Candidate::Number { evidence, is_declared, has_non_finite })
+    if is_declared || has_quantity {
+        Some(Candidate::Number { evidence, is_declared, has_non_finite })
+    } else {
+        None
+    }
 }
 
 fn dates<'a>(values: &[(usize, &'a str)]) -> Option<Candidate<'a>> {

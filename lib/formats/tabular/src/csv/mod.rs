@@ -254,7 +254,9 @@ fn examine(
 ) -> Result<(Layout, usize, Vec<String>), Error> {
     let mut rows: Vec<Row> = sample.rows(dialect).collect();
     let has_header = options.column_names.is_empty() || options.header_line.is_some();
-    let (mut position, mut first_line, mut header_text) = (sample.start, sample.first_line, Vec::new());
+    let mut position = sample.start;
+    let mut first_line = sample.first_line;
+    let mut header_text = Vec::new();
     let mut headings = header::headings(&options.column_names);
     if let Some(line) = options.header_line.filter(|line| rows.first().is_none_or(|row| row.line != *line)) {
         return Err(Error::new(format!("line {line} has no header")).hint("check --header-line"));
@@ -280,7 +282,8 @@ fn examine(
         }
         header_text = sample.text[header.start..header.next].to_vec();
         while header_text.pop_if(|byte| matches!(byte, b'\n' | b'\r')).is_some() {}
-        (position, first_line) = (header.next, header.next_line);
+        position = header.next;
+        first_line = header.next_line;
         let header_cells = header.cells.clone();
         rows.drain(..=index);
         rows.retain(|row| row.cells != header_cells);

@@ -28,7 +28,7 @@ pub(crate) enum Notation {
 /// Returns whether the text is a JSON number without an exponent, and without a fraction unless `has_point`.
 #[inline]
 pub(crate) fn is_plain(text: &[u8], has_point: bool) -> bool {
-    let unsigned = text.strip_prefix(b"-").unwrap_or(text);
+    let unsigned = text.trim_prefix(b"-");
     let (integer, rest) = split_digits(unsigned);
     matches!(integer, [_] | [b'1'..=b'9', ..])
         && match rest {
@@ -122,7 +122,10 @@ fn append_integer<'a>(text: &'a [u8], mark: DecimalMark, out: &mut Vec<u8>) -> O
         group_digits = group.len();
         out.extend_from_slice(group);
     }
-    (group_digits == 3 && first_group.len() <= 3 && matches!(first_group, [b'1'..=b'9', ..])).then_some(rest)
+    if group_digits != 3 || first_group.len() > 3 || !matches!(first_group, [b'1'..=b'9', ..]) {
+        return None;
+    }
+    Some(rest)
 }
 
 #[inline]
@@ -137,7 +140,9 @@ pub(crate) fn non_finite(text: &[u8]) -> Option<&'static [u8]> {
         Some(b"\"NaN\"")
     } else if is_any(&["inf", "+inf", "infinity", "+infinity"]) {
         Some(b"\"Infinity\"")
+    } else if is_any(&["-inf", "-infinity"]) {
+        Some(b"\"-Infinity\"")
     } else {
-        is_any(&["-inf", "-infinity"]).then_some(b"\"-Infinity\"")
+        None
     }
 }

@@ -66,15 +66,17 @@ impl<'a> Sample<'a> {
     /// Skips a first line such as `sep=;`, which Excel understands, and returns its separator.
     pub(crate) fn take_separator_line(&mut self) -> Option<u8> {
         let line = self.text.split(|byte| matches!(byte, b'\n' | b'\r')).next()?;
-        let unquoted = line.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\"")).unwrap_or(line);
+        let unquoted = line.strip_circumfix(b"\"", b"\"").unwrap_or(line);
         let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', separator, padding @ ..] = unquoted else {
             return None;
         };
         let is_valid = separator.is_ascii() && *separator != b'"';
-        (is_valid && padding.iter().all(|byte| byte == separator)).then(|| {
-            self.skip_to_line(2);
-            *separator
-        })
+        if !is_valid || !padding.iter().all(|byte| byte == separator) {
+            return None;
+        }
+
+        self.skip_to_line(2);
+        Some(*separator)
     }
 
     /// Skips the lines before `line`, whatever they contain.
@@ -89,7 +91,9 @@ impl<'a> Sample<'a> {
 
     /// Returns the complete records that have a value.
     pub(crate) fn rows(self, dialect: Dialect) -> impl Iterator<Item = Row<'a>> {
-        let (mut start, mut line, mut fields) = (self.start, self.first_line, Vec::new());
+        let mut start = self.start;
+        let mut line = self.first_line;
+        let mut fields = Vec::new();
         let records = std::iter::from_fn(move || {
             let record = dialect.split(self.text, start, self.is_complete, &mut fields)?;
             let cell = |field: &Field| match dialect.content(self.text, field) {
@@ -119,7 +123,8 @@ impl<'a> Sample<'a> {
                 has_comment_mark: comment::has_mark(&self.text[start..record.end], dialect.separator),
                 is_malformed: record.is_malformed,
             };
-            (start, line) = (row.next, row.next_line);
+            start = row.next;
+            line = row.next_line;
             Some(row)
         });
         records.filter(|row| row.is_malformed || row.values().next().is_some())
@@ -164,7 +169,9 @@ impl<'a> Sample<'a> {
 
     /// Counts the records with a field that starts with a quote but is not enclosed by it.
     fn count_stray_quotes(self, dialect: Dialect) -> usize {
-        let (mut start, mut count, mut fields) = (self.start, 0, Vec::new());
+        let mut start = self.start;
+        let mut count = 0;
+        let mut fields = Vec::new();
         while let Some(record) = dialect.split(self.text, start, self.is_complete, &mut fields) {
             let is_stray =
                 |field: &Field| !field.is_quoted && self.text[field.start..].starts_with(&[dialect.quote]);
@@ -184,7 +191,9 @@ impl<'a> Sample<'a> {
         }
         let widths: Vec<usize> = rows.into_iter().map(width).collect();
         let mut counts = BTreeMap::new();
-        widths.iter().filter(|width| **width > 1).for_each(|width| *counts.entry(*width).or_insert(0) += 1);
+        for width in widths.iter().filter(|width| **width > 1) {
+            *counts.entry(*width).or_insert(0) += 1;
+        }
         let (usual_width, usual_count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
         // Any number of title rows is one irregularity.
         let title_count = widths.iter().take_while(|width| **width != usual_width).count();

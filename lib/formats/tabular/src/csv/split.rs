@@ -64,7 +64,9 @@ impl Dialect {
         if start == text.len() {
             return None;
         }
-        let (mut position, mut inner_line_breaks, mut is_malformed) = (start, 0, false);
+        let mut position = start;
+        let mut inner_line_breaks = 0;
+        let mut is_malformed = false;
         loop {
             while self.skips_spaces && text.get(position) == Some(&b' ') {
                 position += 1;
@@ -114,12 +116,14 @@ impl Dialect {
 
     #[inline]
     fn read_unquoted(self, text: &[u8], start: usize) -> Field {
-        let (mut end, mut is_plain) = (start, true);
+        let mut end = start;
+        let mut is_plain = true;
         loop {
             end = find_byte_or_special(text, end, self.separator);
             match text.get(end) {
                 Some(byte) if *byte != self.separator && !matches!(byte, b'\n' | b'\r') => {
-                    (end, is_plain) = (end + 1, false);
+                    end += 1;
+                    is_plain = false;
                 }
                 _ => return Field { start, end, is_quoted: false, is_plain },
             }
@@ -129,11 +133,14 @@ impl Dialect {
     /// Reads the field whose opening quote is at `opening`. Returns `None` if more text is needed.
     #[inline]
     fn read_quoted(self, text: &[u8], opening: usize, is_eof: bool) -> Option<Quoted> {
-        let (mut end, mut is_plain) = (opening + 1, true);
+        let mut end = opening + 1;
+        let mut is_plain = true;
         loop {
             end = find_byte_or_special(text, end, self.quote);
             end += match &text[end..] {
-                [] => return is_eof.then(|| self.judge_stray_quote(&text[opening..], false)),
+                [] => {
+                    return if is_eof { Some(self.judge_stray_quote(&text[opening..], false)) } else { None };
+                }
                 [first, second, ..] if *first == self.quote && *second == self.quote => 2,
                 [first, ..] if *first == self.quote => break,
                 [b'\\', _, ..] if self.has_backslash_escapes => 2,
@@ -168,7 +175,8 @@ impl Dialect {
         if field.is_plain || !field.is_quoted {
             return Cow::Borrowed(raw);
         }
-        let (mut content, mut start) = (Vec::with_capacity(raw.len()), 0);
+        let mut content = Vec::with_capacity(raw.len());
+        let mut start = 0;
         loop {
             let end = find_byte_or_special(raw, start, self.quote);
             content.extend_from_slice(&raw[start..end]);

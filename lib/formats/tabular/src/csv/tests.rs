@@ -32,7 +32,8 @@ impl Source for Pipe<'_> {
 
 /// Returns the output, with `!REASON` for an invalid row, and the notes; or the error and its hint.
 fn read_from(source: impl Source, options: Options) -> String {
-    let (mut reader, mut out) = (RowReader::new(source, options), Vec::new());
+    let mut reader = RowReader::new(source, options);
+    let mut out = Vec::new();
     if let Err(error) = reader.read_to_end(&mut out) {
         return format!("error: {error}: {}", error.hint().unwrap_or_default());
     }
@@ -75,7 +76,8 @@ fn serial_dates_stay_numbers_with_a_note() {
 #[test]
 fn reading_ahead_gives_the_same_rows_notes_and_errors() {
     let read_all = |text: &'static [u8], is_ahead: bool| {
-        let (mut reader, mut out) = (RowReader::new(text, Options::default()), Vec::new());
+        let mut reader = RowReader::new(text, Options::default());
+        let mut out = Vec::new();
         if is_ahead {
             reader.read_ahead().unwrap();
         }

@@ -117,7 +117,7 @@ impl RowWriter {
         let has_value = |field: &Field| !text[field.start..field.end].trim_ascii().is_empty();
         // DOS ends a file with Ctrl-Z.
         let is_data = (record.is_malformed || fields.iter().any(has_value))
-            && raw.strip_prefix("\u{feff}".as_bytes()).unwrap_or(raw) != self.header
+            && raw.trim_prefix("\u{feff}".as_bytes()) != self.header
             && raw != b"\x1a";
         let is_comment =
             fields.len() == 1 && self.min_fields > 1 && comment::has_mark(raw, self.dialect.separator);
@@ -247,7 +247,8 @@ impl RowWriter {
 
     #[cold]
     fn check_field_count(&self, text: &[u8], fields: &[Field]) -> Result<(), String> {
-        let (count, expected) = (fields.len(), self.columns.len());
+        let count = fields.len();
+        let expected = self.columns.len();
         let mut extra_fields = fields.iter().skip(expected);
         if extra_fields.any(|field| !text[field.start..field.end].trim_ascii().is_empty()) {
             Err(format!(

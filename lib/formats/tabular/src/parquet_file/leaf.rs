@@ -112,7 +112,8 @@ impl Meaning {
 }
 
 fn widen_float16(bits: u16) -> f64 {
-    let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f64::from(bits & 0x3ff));
+    let exponent = i32::from(bits >> 10 & 0x1f);
+    let fraction = f64::from(bits & 0x3ff);
     let magnitude = match exponent {
         0 => fraction * 2_f64.powi(-24),
         31 if fraction == 0.0 => f64::INFINITY,
@@ -204,7 +205,8 @@ impl Leaf {
         let levels = &mut self.levels;
         levels.definitions.clear();
         levels.repetitions.clear();
-        (self.next_level, self.next_value) = (0, 0);
+        self.next_level = 0;
+        self.next_value = 0;
         let decoded_rows = match &mut self.values {
             Values::Bool(batch) => batch.decode(rows, levels),
             Values::Int32(batch) => batch.decode(rows, levels),
@@ -235,8 +237,10 @@ impl Leaf {
 
     /// Appends the value of the next entry. Returns `None` if it is missing or invalid.
     pub(super) fn write(&mut self, out: &mut Vec<u8>) -> Option<()> {
-        let (index, meaning) = (self.next_value, self.meaning);
-        (self.next_level, self.next_value) = (self.next_level + 1, index + 1);
+        let index = self.next_value;
+        let meaning = self.meaning;
+        self.next_level += 1;
+        self.next_value = index + 1;
         match &self.values {
             Values::Bool(batch) => write::plain(batch.values.get(index)?, out),
             Values::Int32(batch) if meaning == Meaning::Unsigned => {

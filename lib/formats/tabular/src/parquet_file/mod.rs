@@ -28,7 +28,7 @@ const OUTPUT_BYTES: usize = 128 << 10;
 impl From<ParquetError> for Error {
     fn from(error: ParquetError) -> Self {
         let text = error.to_string();
-        damaged(text.strip_prefix("Parquet error: ").unwrap_or(&text))
+        damaged(text.trim_prefix("Parquet error: "))
     }
 }
 
@@ -93,7 +93,9 @@ impl ParquetConverter {
             }
             self.decoded_rows = self.undecoded_rows.min(self.batch_rows);
             self.undecoded_rows -= self.decoded_rows;
-            self.leaves.iter_mut().try_for_each(|leaf| leaf.decode(self.decoded_rows))?;
+            for leaf in &mut self.leaves {
+                leaf.decode(self.decoded_rows)?;
+            }
         }
         while self.decoded_rows > 0 && out.len() < OUTPUT_BYTES {
             self.root
@@ -117,12 +119,14 @@ impl ParquetConverter {
             usize::try_from(metadata.total_byte_size()).unwrap_or_default() / self.undecoded_rows.max(1);
         self.batch_rows = (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS);
         self.leaves.clear();
-        for (index, column) in metadata.columns().iter().enumerate().filter(|_| self.undecoded_rows > 0) {
-            let start = column.dictionary_page_offset().unwrap_or(column.data_page_offset());
-            if start < 0 || column.compressed_size() < 0 {
-                return Err(damaged("negative position of a column"));
+        if self.undecoded_rows > 0 {
+            for (index, column) in metadata.columns().iter().enumerate() {
+                let start = column.dictionary_page_offset().unwrap_or(column.data_page_offset());
+                if start < 0 || column.compressed_size() < 0 {
+                    return Err(damaged("negative position of a column"));
+                }
+                self.leaves.push(Leaf::new(row_group.get_column_reader(index)?, column.column_descr()));
             }
-            self.leaves.push(Leaf::new(row_group.get_column_reader(index)?, column.column_descr()));
         }
         self.next_row_group += 1;
         Ok(true)

@@ -88,7 +88,8 @@ impl Builder {
                 "the Parquet schema is nested more than {MAX_DEPTH} levels deep"
             )));
         }
-        let (first_leaf, inner) = (self.leaf_count, Levels { depth: levels.depth + 1, ..levels });
+        let first_leaf = self.leaf_count;
+        let inner = Levels { depth: levels.depth + 1, ..levels };
         let shape = if field.is_primitive() {
             self.leaf_count += 1;
             Shape::Primitive(Meaning::column_type(field))

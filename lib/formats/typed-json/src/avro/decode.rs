@@ -75,7 +75,9 @@ impl Decoder<'_, '_> {
                 "more than {MAX_DEPTH} levels, or more than 64 MiB of JSON"
             )));
         }
-        let (schema, input, out) = (self.schema, &mut *self.input, &mut *self.out);
+        let schema = self.schema;
+        let input = &mut *self.input;
+        let out = &mut *self.out;
         match &schema.types[id] {
             Type::Null => out.extend_from_slice(b"null"),
             Type::Boolean => match take(input, 1)? {

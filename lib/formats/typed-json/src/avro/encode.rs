@@ -77,7 +77,9 @@ impl Encoder<'_> {
         if !entries.is_empty() {
             write_count(entries.len(), self.out);
         }
-        entries.iter().try_for_each(|entry| write_entry(self, entry))?;
+        for entry in entries {
+            write_entry(self, entry)?;
+        }
         self.out.push(0);
         Ok(())
     }
@@ -107,7 +109,8 @@ impl Encoder<'_> {
 
     /// Writes the best branch that holds the value. The error is that of the best branch.
     fn union(&mut self, branches: &[TypeId], value: Value, depth: usize) -> Result<(), ValueError> {
-        let (start, mut first_error) = (self.out.len(), None);
+        let start = self.out.len();
+        let mut first_error = None;
         for wanted_rank in 0..=MAX_RANK {
             for (index, branch) in branches.iter().enumerate() {
                 if rank(&self.schema.types[*branch], value) != Some(wanted_rank) {
@@ -214,7 +217,7 @@ fn rank(branch: &Type, value: Value) -> Option<u8> {
 /// Writes a value of a type that contains no other. Returns `None` if it does not fit.
 fn write_scalar(scalar: &Type, value: Value, out: &mut Vec<u8>) -> Option<()> {
     match scalar {
-        Type::Null => return (value == Value::Null).then_some(()),
+        Type::Null => return if value == Value::Null { Some(()) } else { None },
         Type::Boolean => out.push(parse::boolean(value)?.into()),
         Type::Integer { is_long, meaning } => {
             let integer = to_integer(&parse::scalar(value)?, *meaning)?;
@@ -247,7 +250,8 @@ fn write_scalar(scalar: &Type, value: Value, out: &mut Vec<u8>) -> Option<()> {
 
 /// Converts a number, or the text of a date or a time, to the units of the type.
 fn to_integer(text: &str, meaning: IntegerMeaning) -> Option<i128> {
-    let in_units = |nanos: i128, unit_nanos: i128| (nanos % unit_nanos == 0).then(|| nanos / unit_nanos);
+    let in_units =
+        |nanos: i128, unit_nanos: i128| if nanos % unit_nanos == 0 { Some(nanos / unit_nanos) } else { None };
     let converted = match meaning {
         IntegerMeaning::Plain => None,
         IntegerMeaning::Date => values::time::parse_days(text).map(i128::from),
@@ -276,7 +280,8 @@ fn to_bytes(value: Value, meaning: BytesMeaning, size: Option<usize>) -> Option<
             Some(bytes)
         }
         BytesMeaning::BigDecimal => {
-            let (decimal, mut bytes) = (Decimal::parse(&parse::scalar(value)?)?, Vec::new());
+            let decimal = Decimal::parse(&parse::scalar(value)?)?;
+            let mut bytes = Vec::new();
             write_bytes(&decimal.unscaled_bytes(), &mut bytes);
             write_long(decimal.scale(), &mut bytes);
             Some(bytes)

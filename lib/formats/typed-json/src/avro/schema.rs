@@ -117,7 +117,8 @@ impl Schema {
     /// # Errors
     /// Fails if a text is not a schema, or uses a name that is not defined.
     pub fn parse(text: &str, references: &[&str]) -> Result<Self, SchemaError> {
-        let (mut compiler, mut root) = (Compiler::default(), 0);
+        let mut compiler = Compiler::default();
+        let mut root = 0;
         for text in references.iter().chain([&text]) {
             let json = serde_json::from_str(text).map_err(|error| SchemaError(error.to_string()))?;
             root = compiler.compile(&json, "", 0).map_err(SchemaError)?;
@@ -272,8 +273,8 @@ impl Compiler {
                 Type::Bytes { size, meaning: bytes_meaning(json, size) }
             }
             _ => {
-                let (inner_namespace, mut record) =
-                    (name.rsplit_once('.').unwrap_or_default().0, Record::default());
+                let inner_namespace = name.rsplit_once('.').unwrap_or_default().0;
+                let mut record = Record::default();
                 for field in list("fields")? {
                     let field_name =
                         field["name"].as_str().ok_or_else(|| format!("a field of {name} has no name"))?;

@@ -122,7 +122,9 @@ fn debezium_s_envelope_has_the_values_of_its_source() {
     let envelope = r#"{"type":"record","name":"db.Envelope","fields":[{"name":"before","type":["null","Value"]},
         {"name":"after","type":["null","db.Value"]},{"name":"source","type":"null"},{"name":"op","type":"string"}]}"#;
     let schema = Schema::parse(envelope, &[row]).unwrap();
-    let (datum, mut json, mut encoded) = (b"\0\x02\x02\x02\x06[1]\x02\x02\x0f\x02c", Vec::new(), Vec::new());
+    let datum = b"\0\x02\x02\x02\x06[1]\x02\x02\x0f\x02c";
+    let mut json = Vec::new();
+    let mut encoded = Vec::new();
     schema.decode(&mut &datum[..], &mut json).unwrap();
     assert_eq!(
         str::from_utf8(&json).unwrap(),

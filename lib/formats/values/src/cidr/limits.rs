@@ -58,12 +58,16 @@ pub fn check_pod_network(cidr: &Cidr, node_mask: u8) -> Option<Violation> {
 
 /// Checks that a Calico IP pool holds at least one block with prefix length `block_size`.
 pub fn check_ip_pool(cidr: &Cidr, block_size: u8) -> Option<Violation> {
-    (cidr.prefix() > block_size).then(|| Violation {
-        name: "pool-size",
-        reason: format!("a block of /{block_size} is larger than the pool"),
-        fix: format!("use a block size of at least {}", cidr.prefix()),
-        reference: CALICO_REFERENCE,
-    })
+    if cidr.prefix() > block_size {
+        Some(Violation {
+            name: "pool-size",
+            reason: format!("a block of /{block_size} is larger than the pool"),
+            fix: format!("use a block size of at least {}", cidr.prefix()),
+            reference: CALICO_REFERENCE,
+        })
+    } else {
+        None
+    }
 }
 
 /// The enabled encapsulations, which determine the per-packet overhead between nodes.
@@ -83,7 +87,11 @@ impl Encapsulation {
     pub fn overhead_bytes(self, node_family: Family) -> u32 {
         let ipv6_extra = if node_family == Family::V6 { 20 } else { 0 };
         let overheads = [(self.ipip, 20), (self.vxlan, 50 + ipv6_extra), (self.wireguard, 60 + ipv6_extra)];
-        overheads.into_iter().filter_map(|(is_enabled, bytes)| is_enabled.then_some(bytes)).max().unwrap_or(0)
+        overheads
+            .into_iter()
+            .filter_map(|(is_enabled, bytes)| if is_enabled { Some(bytes) } else { None })
+            .max()
+            .unwrap_or(0)
     }
 }
 

@@ -36,7 +36,10 @@ impl<'a> Literal<'a> {
         let exponent = if rest.is_empty() { 0 } else { parse_exponent(rest.strip_prefix(['e', 'E'])?)? };
         let has_bare_point = after_point.is_some() && (integer.is_empty() || fraction.is_empty());
         let has_digits = !integer.is_empty() || !fraction.is_empty();
-        has_digits.then_some(Self { is_negative, integer, fraction, exponent, has_bare_point })
+        if !has_digits {
+            return None;
+        }
+        Some(Self { is_negative, integer, fraction, exponent, has_bare_point })
     }
 
     /// Returns the number of places after the point as written, or minus the zeros that the exponent appends.
@@ -56,7 +59,7 @@ impl<'a> Literal<'a> {
             "" => length(self.integer) - length(self.integer.trim_end_matches('0')),
             fraction => -length(fraction),
         };
-        (start < end).then(|| start + self.exponent..end + self.exponent)
+        if start < end { Some(start + self.exponent..end + self.exponent) } else { None }
     }
 
     /// Returns the digits at these powers of ten, the highest first.
@@ -75,7 +78,8 @@ impl<'a> Literal<'a> {
         let Ok(index) = usize::try_from(length(self.integer) - 1 + self.exponent - power) else {
             return b'0';
         };
-        let (integer, fraction) = (self.integer.as_bytes(), self.fraction.as_bytes());
+        let integer = self.integer.as_bytes();
+        let fraction = self.fraction.as_bytes();
         *integer.get(index).or_else(|| fraction.get(index - integer.len())).unwrap_or(&b'0')
     }
 }
@@ -89,7 +93,7 @@ fn parse_exponent(text: &str) -> Option<i64> {
 /// Returns whether the text starts with `-`, the digits after its sign, and the rest.
 #[inline]
 fn split_signed_digits(text: &str) -> (bool, &str, &str) {
-    let (digits, rest) = split_digits(text.strip_prefix(['-', '+']).unwrap_or(text));
+    let (digits, rest) = split_digits(text.trim_prefix(['-', '+']));
     (text.starts_with('-'), digits, rest)
 }
 

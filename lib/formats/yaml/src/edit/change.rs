@@ -121,8 +121,9 @@ impl<'s, 't> Edits<'s, 't> {
     pub fn apply(mut self) -> Result<String, Error> {
         self.edits.sort_by_key(|(range, _)| (range.start, range.end));
         let original_text = self.stream.text;
-        let (mut edited_text, mut text_without_comments, mut position) =
-            (String::with_capacity(original_text.len() + 256), String::new(), 0);
+        let mut edited_text = String::with_capacity(original_text.len() + 256);
+        let mut text_without_comments = String::new();
+        let mut position = 0;
         for (range, replacement) in &self.edits {
             let unchanged_text = original_text
                 .get(position..range.start)
@@ -143,11 +144,13 @@ impl<'s, 't> Edits<'s, 't> {
     /// comments, which would dominate the time for verification. The `#` is kept because it ends a block
     /// scalar.
     fn push_without_comments(&self, range: Range<usize>, out: &mut String) {
-        let (first_line, last_line) = (self.stream.line_at(range.start), self.stream.line_at(range.end));
+        let first_line = self.stream.line_at(range.start);
+        let last_line = self.stream.line_at(range.end);
         let mut start = range.start;
         for number in first_line..=last_line {
             let line = self.stream.line_range(number);
-            let comment = self.stream.comment(number).filter(|_| start <= line.start && line.end < range.end);
+            let comment =
+                if start <= line.start && line.end < range.end { self.stream.comment(number) } else { None };
             if let Some(comment) = comment {
                 out.push_str(&self.stream.text[start..line.end - comment.len()]);
                 start = line.end;
@@ -159,7 +162,8 @@ impl<'s, 't> Edits<'s, 't> {
     fn verify(&self, text: &str) -> Result<(), Error> {
         let edited_stream =
             Stream::parse(text).map_err(|error| Error::UnintendedChange(error.to_string()))?;
-        let (old_documents, new_documents) = (&self.stream.documents, &edited_stream.documents);
+        let old_documents = &self.stream.documents;
+        let new_documents = &edited_stream.documents;
         // A stream without documents has none that an edit could damage.
         if old_documents.len() != new_documents.len() && !old_documents.is_empty() {
             return Err(Error::UnintendedChange("the number of documents changed".into()));
@@ -212,7 +216,7 @@ fn is_plain_safe(text: &str) -> bool {
 
 /// Returns whether text is a number that round-trips through a parser: no redundant zeros and no exponent.
 fn is_canonical_number(text: &str) -> bool {
-    let text = text.strip_prefix('-').unwrap_or(text);
+    let text = text.trim_prefix('-');
     let (integer, fraction) =
         text.split_once('.').map_or((text, None), |(integer, fraction)| (integer, Some(fraction)));
     let is_digits =
@@ -428,7 +432,9 @@ mod tests {
     /// Returns the text of every scalar value, in order.
     fn scalar_texts(stream: &Stream) -> Vec<String> {
         let mut nodes = Vec::new();
-        stream.documents.iter().for_each(|document| collect_scalars(&document.root, &mut nodes));
+        for document in &stream.documents {
+            collect_scalars(&document.root, &mut nodes);
+        }
         nodes.iter().filter_map(|node| node.text().map(str::to_owned)).collect()
     }
 

@@ -12,7 +12,7 @@ pub fn is_sops_encrypted(text: &str) -> bool {
     if !text.contains("sops") {
         return false;
     }
-    match Stream::parse(text.strip_prefix('\u{feff}').unwrap_or(text)) {
+    match Stream::parse(text.trim_prefix('\u{feff}')) {
         Ok(stream) => stream.documents.iter().any(|document| has_metadata(&document.root)),
         // SOPS reads some texts that this parser does not.
         Err(_) => text.contains(CIPHERTEXT_PREFIX) && text.contains("lastmodified"),

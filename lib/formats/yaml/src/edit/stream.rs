@@ -50,7 +50,8 @@ impl<'t> Stream<'t> {
     /// line.
     pub fn line_range(&self, number: u32) -> Range<usize> {
         let line_start = |n: usize| self.line_starts.get(n).copied().unwrap_or(self.text.len());
-        let (start, end) = (line_start(number as usize - 1), line_start(number as usize));
+        let start = line_start(number as usize - 1);
+        let end = line_start(number as usize);
         let line = &self.text[start..end];
         start..start + line.trim_end_matches('\n').trim_end_matches('\r').len()
     }
@@ -67,7 +68,7 @@ impl<'t> Stream<'t> {
         let comment_text = self.text[line.clone()].trim_start().strip_prefix('#')?;
         let is_in_scalar =
             self.multiline_scalars.iter().any(|block| block.start < line.end && line.start < block.end);
-        (!is_in_scalar).then_some(comment_text)
+        if is_in_scalar { None } else { Some(comment_text) }
     }
 
     /// Returns the line ending of the first line: CRLF or, by default, LF.

@@ -51,7 +51,7 @@ pub(crate) fn to_key(value: Value) -> Result<String, String> {
 }
 
 fn is_non_finite(text: &str) -> bool {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     matches!(text, ".nan" | ".NaN" | ".NAN") || matches!(unsigned, ".inf" | ".Inf" | ".INF")
 }
 
@@ -76,7 +76,7 @@ fn parse_number(text: &str) -> Option<Value> {
 
 /// Parses a 64-bit integer with Go's prefixes: `0x`, `0b`, and `0o` or `0` for octal.
 fn parse_integer(text: &str) -> Option<Value> {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let (radix, digits) = match unsigned.as_bytes() {
         [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
         [b'0', b'b' | b'B', ..] => (2, &unsigned[2..]),
@@ -84,7 +84,10 @@ fn parse_integer(text: &str) -> Option<Value> {
         [b'0', ..] => (8, unsigned),
         _ => (10, unsigned),
     };
-    let magnitude = u64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))?;
+    if digits.starts_with('+') {
+        return None;
+    }
+    let magnitude = u64::from_str_radix(digits, radix).ok()?;
     match text.as_bytes()[0] {
         b'-' => 0_i64.checked_sub_unsigned(magnitude).map(Value::from),
         b'+' => i64::try_from(magnitude).ok().map(Value::from),

@@ -87,7 +87,8 @@ impl<'s, 't> Editor<'s, 't> {
                 self.edits.replace(map.range.clone(), render_flow_mapping(parent_keys, entries, false));
             }
             Value::Map(existing) => {
-                let (first_key, last_value) = (&existing[0].0, &existing[existing.len() - 1].1);
+                let first_key = &existing[0].0;
+                let last_value = &existing[existing.len() - 1].1;
                 let after = after.unwrap_or(last_value);
                 if map_text.starts_with('{') {
                     let is_json = matches!(first_key.value, Value::Scalar(_, Style::Double));
@@ -140,7 +141,9 @@ struct EditVerifier {
 impl EditVerifier {
     /// Returns whether `new` equals `old` with the requested edits applied.
     fn node_matches(&self, old: &Node, new: &Node) -> bool {
-        if let Some(text) = self.new_scalars.get(&node_span(old)).filter(|_| old.text().is_some()) {
+        if let Some(text) = self.new_scalars.get(&node_span(old))
+            && old.text().is_some()
+        {
             return new.text() == Some(text);
         }
         let additions = self.additions.get(&node_span(old)).map_or_default(Vec::as_slice);

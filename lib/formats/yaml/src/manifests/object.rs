@@ -57,7 +57,7 @@ impl Object<'_> {
 /// not a Kubernetes object.
 pub fn objects<'n>(document: &ResolvedDocument<'n>) -> Vec<Object<'n>> {
     let Some(object) = parse_object(document, document.root, None) else { return Vec::new() };
-    let items = document.get(document.root, "items").filter(|_| object.kind.ends_with("List"));
+    let items = if object.kind.ends_with("List") { document.get(document.root, "items") } else { None };
     let Some(items) = items else { return vec![object] };
     // Items of a typed list, such as a DeploymentList, may omit `apiVersion` and `kind`.
     let kind = object.kind.strip_suffix("List").unwrap_or_default();
@@ -65,12 +65,11 @@ pub fn objects<'n>(document: &ResolvedDocument<'n>) -> Vec<Object<'n>> {
         let node = document.resolve_alias(item);
         self::parse_object(document, node, Some(index)).or_else(|| {
             let names = read_names(document, node);
-            (!kind.is_empty()).then_some(Object {
-                list_index: Some(index),
-                kind,
-                node,
-                ..names.apply_to(object)
-            })
+            if kind.is_empty() {
+                None
+            } else {
+                Some(Object { list_index: Some(index), kind, node, ..names.apply_to(object) })
+            }
         })
     });
     items.collect()
@@ -81,7 +80,8 @@ fn parse_object<'n>(
     node: &'n Node,
     list_index: Option<usize>,
 ) -> Option<Object<'n>> {
-    let (api_version, kind) = (document.get_str(node, "apiVersion")?, document.get_str(node, "kind")?);
+    let api_version = document.get_str(node, "apiVersion")?;
+    let kind = document.get_str(node, "kind")?;
     let ObjectNames { name, namespace } = read_names(document, node);
     Some(Object { list_index, api_version, kind, name, namespace, node })
 }

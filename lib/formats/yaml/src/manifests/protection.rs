@@ -14,7 +14,10 @@ pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
         ));
     }
     // k8s-manifest-sigstore, whose signatures Kyverno verifies, signs all objects of a file together.
-    let stream = crate::manifests::parse(text).ok().filter(|_| text.contains("/signature"))?;
+    if !text.contains("/signature") {
+        return None;
+    }
+    let stream = crate::manifests::parse(text).ok()?;
     let is_signed = stream.documents.iter().any(|document| {
         let resolved_document = ResolvedDocument::new(&document.root);
         objects(&resolved_document).iter().any(|object| {
@@ -23,10 +26,10 @@ pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
                 .is_some()
         })
     });
-    is_signed.then_some((
-        "signed, and an edit would invalidate the signature",
-        "change the original and sign it again",
-    ))
+    if !is_signed {
+        return None;
+    }
+    Some(("signed, and an edit would invalidate the signature", "change the original and sign it again"))
 }
 
 /// Returns whether a value is filled in later: by Helm or Jinja (`{{ … }}`), by Flux or envsubst

@@ -18,7 +18,8 @@ pub struct ResolvedDocument<'n> {
 impl<'n> ResolvedDocument<'n> {
     /// Indexes the anchors and aliases of the document.
     pub fn new(root: &'n Node) -> Self {
-        let (mut nodes_by_anchor, mut stack) = (HashMap::new(), vec![root]);
+        let mut nodes_by_anchor = HashMap::new();
+        let mut stack = vec![root];
         let mut alias_counts = HashMap::new();
         while let Some(node) = stack.pop() {
             match &node.value {
@@ -54,7 +55,8 @@ impl<'n> ResolvedDocument<'n> {
     /// the first wins.
     fn entries_by_precedence(&self, map: &'n Node) -> impl Iterator<Item = (&'n str, &'n Node)> {
         let mut entries = self.resolve_alias(map).entries().iter();
-        let (mut pending, mut visited_anchors) = (Vec::<(usize, Iter<_>)>::new(), HashSet::new());
+        let mut pending = Vec::<(usize, Iter<_>)>::new();
+        let mut visited_anchors = HashSet::new();
         std::iter::from_fn(move || {
             loop {
                 let Some((key, value)) = entries.next_back() else {

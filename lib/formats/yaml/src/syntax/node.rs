@@ -55,7 +55,11 @@ impl Node {
 
     /// Returns the text of a scalar without quotes and tag, whose type depends on the dialect.
     pub fn plain_text(&self) -> Option<&str> {
-        self.text().filter(|_| matches!(self.value, Value::Scalar(_, Style::Plain)) && self.tag.is_none())
+        if matches!(self.value, Value::Scalar(_, Style::Plain)) && self.tag.is_none() {
+            self.text()
+        } else {
+            None
+        }
     }
 
     /// Returns the text of a scalar, or `None` for other nodes.

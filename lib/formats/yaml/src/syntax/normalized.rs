@@ -24,10 +24,10 @@ impl Normalized {
         let max_bytes = original.len().saturating_mul(MAX_GROWTH);
         crate::syntax::scanner::scan(original, &mut |range, replacement| {
             normalized.replace(original, range, replacement);
-            (normalized.text.len() <= max_bytes).then_some(())
+            if normalized.text.len() <= max_bytes { Some(()) } else { None }
         })?;
         normalized.text.push_str(&original[normalized.copied_bytes..]);
-        (!normalized.replacements.is_empty()).then_some(normalized)
+        if normalized.replacements.is_empty() { None } else { Some(normalized) }
     }
 
     /// Replaces a byte range. The range and its replacement are ASCII.
@@ -35,7 +35,8 @@ impl Normalized {
         let unchanged = &original[self.copied_bytes..range.start];
         let length = unchanged.chars().count();
         let (new_end, old_end) = self.replacements.last().map_or((0, 0), |(new, old)| (new.end, old.end));
-        let (new_start, old_start) = (new_end + length, old_end + length);
+        let new_start = new_end + length;
+        let old_start = old_end + length;
         self.replacements
             .push((new_start..new_start + replacement.len(), old_start..old_start + range.len()));
         self.text.extend([unchanged, replacement]);

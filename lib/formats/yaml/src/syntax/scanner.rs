@@ -83,7 +83,8 @@ impl Scanner<'_> {
     /// Moves past a line break. With `should_indent`, indents the next line beyond its block collection.
     fn next_line(&mut self, should_indent: bool) -> Option<()> {
         self.offset += 1;
-        (self.line_start, self.key_column) = (self.offset, None);
+        self.line_start = self.offset;
+        self.key_column = None;
         if should_indent && !is_break(self.peek(0)) && !self.is_at_document_marker() {
             self.replace_next(0, &" ".repeat(self.content_column() + 1))?;
         }
@@ -91,7 +92,8 @@ impl Scanner<'_> {
     }
 
     fn scan_token(&mut self) -> Option<()> {
-        let (byte, is_flow) = (self.peek(0), self.flow_depth > 0);
+        let byte = self.peek(0);
+        let is_flow = self.flow_depth > 0;
         if is_break(byte) {
             return self.next_line(is_flow);
         }
@@ -103,7 +105,8 @@ impl Scanner<'_> {
             }
             self.skip_while(|byte| !is_break(byte));
         } else if self.is_at_document_marker() {
-            (self.offset, self.flow_depth) = (self.offset + 3, 0);
+            self.offset += 3;
+            self.flow_depth = 0;
             self.indents.clear();
         } else {
             return self.scan_node_or_indicator();
@@ -112,7 +115,8 @@ impl Scanner<'_> {
     }
 
     fn scan_node_or_indicator(&mut self) -> Option<()> {
-        let (column, is_flow) = (self.column(), self.flow_depth > 0);
+        let column = self.column();
+        let is_flow = self.flow_depth > 0;
         if !is_flow {
             self.indents.truncate(self.indents.partition_point(|indent| *indent <= column));
             self.key_column.get_or_insert(column);
@@ -216,7 +220,8 @@ impl Scanner<'_> {
         let is_flow_indicator = |byte| is_flow && b",[]{}".contains(&byte);
         self.offset += 1;
         while self.offset < self.text.len() {
-            let (byte, next) = (self.peek(0), self.peek(1));
+            let byte = self.peek(0);
+            let next = self.peek(1);
             if is_flow_indicator(byte)
                 || byte == b':' && (is_separator(next) || is_flow_indicator(next))
                 || is_blank(byte) && next == b'#'

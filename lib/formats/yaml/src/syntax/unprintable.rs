@@ -14,7 +14,10 @@ pub(crate) fn mask(text: &str) -> Option<String> {
     let masked = |character: char| {
         char::from_u32(PRIVATE_PLANE + u32::from(character)).filter(|_| is_unprintable(character))
     };
-    text.contains(is_unprintable).then(|| text.chars().map(|it| masked(it).unwrap_or(it)).collect())
+    if !text.contains(is_unprintable) {
+        return None;
+    }
+    Some(text.chars().map(|it| masked(it).unwrap_or(it)).collect())
 }
 
 pub(crate) fn unmask(text: &str) -> String {

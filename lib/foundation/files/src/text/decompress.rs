@@ -62,8 +62,10 @@ impl Decompressor {
 
     /// Checks at the end of the input that the last member or frame is complete.
     pub(crate) fn finish(&self) -> Result<()> {
+        if !self.in_frame {
+            return Ok(());
+        }
         match &self.codec {
-            _ if !self.in_frame => Ok(()),
             Codec::Gzip(_) => Err(Error::Truncated("the gzip file")),
             Codec::Zstd(_) => Err(Error::Truncated("the zstd file")),
         }

@@ -58,7 +58,8 @@ impl ForeignFormat {
     /// valid ones.
     pub fn detect_text(text: &str) -> Option<Self> {
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        let (first_line, later_lines) = (lines.next()?, lines.collect::<Vec<_>>());
+        let first_line = lines.next()?;
+        let later_lines = lines.collect::<Vec<_>>();
         let lowercase_line = first_line.to_ascii_lowercase();
         if lowercase_line.starts_with("<!doctype html") || lowercase_line.starts_with("<html") {
             return Some(Self::Html);
@@ -85,7 +86,7 @@ impl ForeignFormat {
             cells > 1 && cells == self::count_fields(later_lines[0], *delimiter)
         });
         let is_key = |line: &&str| {
-            let (name, value) = line.strip_prefix("- ").unwrap_or(line).split_once(':').unwrap_or_default();
+            let (name, value) = line.trim_prefix("- ").split_once(':').unwrap_or_default();
             !name.is_empty() && !name.contains([' ', '"']) && (value.is_empty() || value.starts_with(' '))
         };
         let is_yaml = || {
@@ -97,7 +98,7 @@ impl ForeignFormat {
                 _ => false,
             }
         };
-        table.map(|(_, table)| table).or_else(|| is_yaml().then_some(Self::Yaml))
+        table.map(|(_, table)| table).or_else(|| if is_yaml() { Some(Self::Yaml) } else { None })
     }
 
     /// Returns a hint for the user, usually a command that converts the input to JSON.

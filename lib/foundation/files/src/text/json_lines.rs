@@ -20,7 +20,7 @@ impl Layout {
     pub(crate) fn detect(head: &[u8], is_eof: bool) -> Result<Option<Self>> {
         let trimmed_head = head.trim_ascii_start();
         let must_decide = is_eof || head.len() >= MAX_HEAD_BYTES;
-        let fallback = |layout| Ok(must_decide.then_some(layout));
+        let fallback = |layout| Ok(if must_decide { Some(layout) } else { None });
         match trimmed_head {
             [] => fallback(Self::Lines),
             [b'[', rest @ ..] => match rest.trim_ascii_start() {
@@ -34,8 +34,8 @@ impl Layout {
                     let has_cr_line_ends = trimmed_head.windows(3).any(|window| window == b"}\r{");
                     return fallback(if has_cr_line_ends { Self::Freeform } else { Self::Lines });
                 };
-                let (first_line, later_bytes) =
-                    (trimmed_head[..end].trim_ascii_end(), trimmed_head[end..].trim_ascii_start());
+                let first_line = trimmed_head[..end].trim_ascii_end();
+                let later_bytes = trimmed_head[end..].trim_ascii_start();
                 match (first_line.last(), later_bytes.first()) {
                     // The first line is a truncated record, and the next line starts a new one.
                     (Some(b',' | b'{'), Some(b'{')) => Ok(Some(Self::Lines)),
@@ -152,7 +152,9 @@ impl RecordCompactor {
             lines.push(b' ');
         }
         lines.push(byte);
-        (self.in_record, self.after_whitespace, self.last_byte) = (true, false, byte);
+        self.in_record = true;
+        self.after_whitespace = false;
+        self.last_byte = byte;
     }
 
     /// Ends the line of the current record, if any, and resets the per-record state.

@@ -184,10 +184,14 @@ fn parse_announcement(heading: &str, body: &[&str]) -> Result<FeedEntry, FeedErr
 fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
     let (code_name, fix_text) = line.strip_prefix('[')?.split_once(']')?;
     let mut tokens = fix_text.trim().strip_prefix('-')?.split_whitespace();
-    let (name, version) = (tokens.next()?, tokens.next()?);
+    let name = tokens.next()?;
+    let version = tokens.next()?;
     let distro = debian_release(code_name)?.to_owned();
     let notes = fix_text.split_once('(').map_or("", |(_, notes)| notes);
-    (!version.starts_with('<')).then(|| AffectedPackage {
+    if version.starts_with('<') {
+        return None;
+    }
+    Some(AffectedPackage {
         kind: PackageType::Deb,
         distro,
         name: name.to_owned(),
@@ -212,7 +216,8 @@ fn parse_date(text: &str) -> Option<String> {
     let mut numbers = date_parts
         .iter()
         .filter_map(|word| word.trim_end_matches(|c: char| c.is_ascii_alphabetic()).parse::<u16>().ok());
-    let (day, year) = (numbers.next()?, numbers.next()?);
+    let day = numbers.next()?;
+    let year = numbers.next()?;
     Some(format!("{year:04}-{month:02}-{day:02}"))
 }
 

@@ -181,7 +181,9 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             }
         }
     }
-    if let Some(reason) = invalid_ranges.first().filter(|_| affected_packages.is_empty()) {
+    if affected_packages.is_empty()
+        && let Some(reason) = invalid_ranges.first()
+    {
         return Err(reason.clone().into());
     }
     let affected_packages = prefer_public_fixes(affected_packages);
@@ -288,8 +290,11 @@ impl OsvAffected {
         let is_suse = |package: &OsvPackage| {
             ["SUSE:", "openSUSE:Leap"].iter().any(|prefix| package.ecosystem.starts_with(prefix))
         };
-        let binaries =
-            self.ecosystem_specific.binaries.as_ref().filter(|_| self.package.as_ref().is_some_and(is_suse));
+        let binaries = if self.package.as_ref().is_some_and(is_suse) {
+            self.ecosystem_specific.binaries.as_ref()
+        } else {
+            None
+        };
         let lists: Option<Vec<BTreeMap<String, String>>> =
             binaries.and_then(|json| serde_json::from_str(json.get()).ok());
         let binaries: Vec<_> = lists.into_iter().flatten().flatten().collect();
@@ -307,11 +312,11 @@ impl OsvAffected {
         let is_wanted = |package: &OsvPackage| {
             package.ecosystem.starts_with("Ubuntu:") && !package.name.starts_with("linux")
         };
-        let json = self
-            .ecosystem_specific
-            .binaries
-            .as_ref()
-            .filter(|_| self.package.as_ref().is_some_and(is_wanted));
+        let json = if self.package.as_ref().is_some_and(is_wanted) {
+            self.ecosystem_specific.binaries.as_ref()
+        } else {
+            None
+        };
         let lists: Option<Vec<BTreeMap<String, String>>> =
             json.and_then(|json| serde_json::from_str(json.get()).ok());
         // Older entries map the names to their versions.
@@ -400,7 +405,7 @@ impl OsvRange {
         for event in &self.events {
             let Event::Introduced(introduced) = event else { continue };
             let introduced = if introduced == "0" { "" } else { introduced };
-            let start = (!introduced.is_empty()).then(|| scheme.parse(introduced)).transpose()?;
+            let start = if introduced.is_empty() { None } else { Some(scheme.parse(introduced)?) };
             let is_after_start = |(end, bound): &&(version::Version<'_>, RangeEnd)| {
                 let order = start.as_ref().map_or(std::cmp::Ordering::Greater, |start| end.compare(start));
                 order.is_gt() || order.is_eq() && matches!(bound, RangeEnd::LastAffected(_))

@@ -65,8 +65,7 @@ fn parse_oracle(definition: Node) -> Result<FeedEntry, FeedError> {
         collect_fixes(criteria, "", "", &mut fixes);
     }
     let affected = fixes.into_iter().map(|((release, name, stream, _), fixed)| {
-        let range =
-            VersionRange::up_to(RangeEnd::Fixed(fixed.strip_prefix("0:").unwrap_or(fixed).to_owned()));
+        let range = VersionRange::up_to(RangeEnd::Fixed(fixed.trim_prefix("0:").to_owned()));
         AffectedPackage {
             fixed_since: issued.clone(),
             severity,
@@ -102,11 +101,13 @@ fn collect_fixes<'a>(criteria: Node<'a, '_>, release: &'a str, stream: &'a str, 
     let release = between("Oracle Linux ", " is installed").unwrap_or(release);
     let stream = between("Module ", " is enabled").unwrap_or(stream);
     let versions = comments().filter_map(|comment| comment.split_once(" is earlier than "));
-    for (name, version) in versions.filter(|_| !release.is_empty()) {
-        // One architecture may have got the fix in a later build. The other never reaches that version.
-        let fixed = fixes.entry((release, name, stream, flavor(version))).or_insert(version);
-        if Scheme::Rpm.compare(version, fixed).is_ok_and(std::cmp::Ordering::is_lt) {
-            *fixed = version;
+    if !release.is_empty() {
+        for (name, version) in versions {
+            // One architecture may have got the fix in a later build. The other never reaches that version.
+            let fixed = fixes.entry((release, name, stream, flavor(version))).or_insert(version);
+            if Scheme::Rpm.compare(version, fixed).is_ok_and(std::cmp::Ordering::is_lt) {
+                *fixed = version;
+            }
         }
     }
     for child in xml::children(criteria, "criteria") {
@@ -120,13 +121,15 @@ fn parse_azure(definition: Node, by_id: &HashMap<&str, Node>) -> Result<Advisory
         let id = node.descendants().find_map(|child| child.attribute(attribute));
         id.and_then(|id| by_id.get(id)).copied().ok_or_else(|| format!("its {attribute} refers to nothing"))
     };
-    let (mut name, mut distro, mut range) = (String::new(), None, VersionRange::up_to(RangeEnd::Open));
+    let mut name = String::new();
+    let mut distro = None;
+    let mut range = VersionRange::up_to(RangeEnd::Open);
     for criterion in elements(definition, "criterion") {
         let test = follow(criterion, "test_ref")?;
         name = element_text(follow(test, "object_ref")?, "name");
         let evr = elements(follow(test, "state_ref")?, "evr").next().ok_or("a state has no version")?;
         let version = xml::text(evr);
-        let version = version.strip_prefix("0:").unwrap_or(&version).to_owned();
+        let version = version.trim_prefix("0:").to_owned();
         distro = distro.or_else(|| release_by_dist_tag(&version));
         match evr.attribute("operation").unwrap_or_default() {
             "less than" => range.end = RangeEnd::Fixed(version),

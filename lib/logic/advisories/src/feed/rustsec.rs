@@ -126,7 +126,8 @@ fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
         SafeRange { first_safe_version: String::new(), preceding_end: RangeEnd::Open, end_version: None };
     for part in requirement.split(',').map(str::trim).filter(|part| !matches!(*part, "" | "*")) {
         let without_operator = part.trim_start_matches(['<', '>', '=', '^', '~']);
-        let (operator, version) = (&part[..part.len() - without_operator.len()], without_operator.trim());
+        let operator = &part[..part.len() - without_operator.len()];
+        let version = without_operator.trim();
         Scheme::Semver.parse(version)?;
         let bound = version.to_owned();
         if !operator.starts_with('<') {

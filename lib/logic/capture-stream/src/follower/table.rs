@@ -37,7 +37,7 @@ impl Table {
 
     /// Returns the offset of the first change that waits for a commit.
     pub(super) fn first_waiting_offset(&self) -> Option<i64> {
-        self.pending.first().filter(|_| !self.is_in_snapshot).map(|(offset, _)| *offset)
+        if self.is_in_snapshot { None } else { self.pending.first().map(|(offset, _)| *offset) }
     }
 
     /// Takes a message if it is the next one, or starts a snapshot that is not older than `latest_snapshot`.
@@ -73,7 +73,8 @@ impl Table {
                 self.is_in_snapshot = true;
             }
             (Some(taken), columns) if position == current.next() => {
-                (taken.position, taken.offset) = (position, offset + 1);
+                taken.position = position;
+                taken.offset = offset + 1;
                 if let Some(columns) = columns {
                     taken.columns = columns;
                 }
@@ -91,9 +92,12 @@ impl Table {
 
     /// Passes the pending messages to the copy, and commits them unless they belong to a snapshot.
     pub(super) fn flush(&mut self, copies: &mut dyn Copies, keep: KeepRejects) -> fault::Result<()> {
-        let Some(taken) = self.taken.as_mut().filter(|_| self.pending_bytes > 0) else { return Ok(()) };
-        let (pending, mut rejects) =
-            (std::mem::take(&mut self.pending), std::mem::take(&mut self.pending_rejects));
+        if self.pending_bytes == 0 {
+            return Ok(());
+        }
+        let Some(taken) = self.taken.as_mut() else { return Ok(()) };
+        let pending = std::mem::take(&mut self.pending);
+        let mut rejects = std::mem::take(&mut self.pending_rejects);
         self.pending_bytes = 0;
         let mut decoder = Decoder::default();
         rejects.extend(match self.stored.as_ref().filter(|_| !self.is_in_snapshot) {
@@ -148,8 +152,11 @@ impl Table {
     }
 
     fn commit(&mut self, copies: &mut dyn Copies) -> fault::Result<()> {
-        self.taken.iter().try_for_each(|state| copies.commit(&self.topic, state))?;
-        (self.stored, self.is_in_snapshot) = (self.taken.clone(), false);
+        if let Some(state) = &self.taken {
+            copies.commit(&self.topic, state)?;
+        }
+        self.stored = self.taken.clone();
+        self.is_in_snapshot = false;
         Ok(())
     }
 }
@@ -160,7 +167,9 @@ fn write<'a, T>(
     mut decode: impl FnMut(&'a [u8]) -> Option<T>,
     store: impl FnOnce(&[T]) -> fault::Result<Rejected>,
 ) -> fault::Result<Vec<Reject>> {
-    let (mut items, mut origins, mut rejects) = (Vec::new(), Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut origins = Vec::new();
+    let mut rejects = Vec::new();
     for (offset, value) in messages {
         if let Some(item) = decode(value) {
             items.push(item);

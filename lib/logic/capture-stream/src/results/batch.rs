@@ -18,7 +18,8 @@ struct Generation {
 impl Generation {
     fn parse(bytes: &[u8]) -> Option<Self> {
         let mut words = str::from_utf8(bytes).ok()?.split(' ');
-        let (id, count) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+        let id = words.next()?.parse().ok()?;
+        let count = words.next()?.parse().ok()?;
         Some(Self { id, count, is_snapshot: words.next() == Some("snapshot") })
     }
 }
@@ -66,7 +67,8 @@ impl Batch {
         (key, value): (Option<&[u8]>, Option<&[u8]>),
         headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
     ) {
-        let (mut generation, mut columns) = (Generation::default(), None);
+        let mut generation = Generation::default();
+        let mut columns = None;
         for header in headers {
             match header {
                 (GENERATION_HEADER, Some(bytes)) => generation = Generation::parse(bytes).unwrap_or_default(),
@@ -96,7 +98,8 @@ impl Batch {
         latest.was_in_snapshot |= generation.is_snapshot && row.is_some();
         // A key moves when its topic gets more partitions.
         if latest.origin.partition == origin.partition || latest.origin.time_ms <= origin.time_ms {
-            (latest.origin, latest.row) = (origin, row);
+            latest.origin = origin;
+            latest.row = row;
         }
     }
 

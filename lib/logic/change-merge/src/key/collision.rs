@@ -52,7 +52,8 @@ impl<'a> Steps<'a> {
 
     /// Returns the steps that bring a row to a key that has one. `floor` is the version of the last truncate.
     pub(super) fn check(&'a self, stored: &Stored, floor: &Version) -> Vec<Finding<'a>> {
-        let (mut has_stored_row, mut last_arrival) = (stored.has_row, None::<&Step>);
+        let mut has_stored_row = stored.has_row;
+        let mut last_arrival = None::<&Step>;
         let mut findings = Vec::new();
         for step in &self.0 {
             let age = |version: &Version| match step.kind {
@@ -73,19 +74,32 @@ impl<'a> Steps<'a> {
             let is_change = step.kind == StepKind::Arrival;
             findings.extend(match (earlier, step.identity) {
                 _ if !is_arrival => None,
-                (Some(earlier), Some(_)) => earlier
-                    .identity
-                    .filter(|_| earlier.identity != step.identity)
-                    .map(|_| Finding::Collision(step)),
+                (Some(earlier), Some(_)) => {
+                    if earlier.identity == step.identity {
+                        None
+                    } else {
+                        earlier.identity.map(|_| Finding::Collision(step))
+                    }
+                }
                 (Some(earlier), None) => {
                     let is_repeat = earlier.kind == step.kind && earlier.position == step.position;
-                    (is_change && !is_repeat).then_some(Finding::Collision(step))
+                    if is_change && !is_repeat { Some(Finding::Collision(step)) } else { None }
                 }
                 (None, _) if !meets_stored_row => None,
-                (None, Some(_)) => (is_change || is_same_snapshot).then_some(Finding::Suspect(step)),
+                (None, Some(_)) => {
+                    if is_change || is_same_snapshot {
+                        Some(Finding::Suspect(step))
+                    } else {
+                        None
+                    }
+                }
                 // A row that no change has written may be a copy of this one.
                 (None, None) => {
-                    (is_change && stored.version != Version::default()).then_some(Finding::Collision(step))
+                    if is_change && stored.version != Version::default() {
+                        Some(Finding::Collision(step))
+                    } else {
+                        None
+                    }
                 }
             });
         }

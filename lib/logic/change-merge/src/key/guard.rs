@@ -100,8 +100,10 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
     pub fn lookup_columns(&self, change: &RowChange) -> Vec<String> {
         let declared_key = self.declared_key.as_deref();
         let has_identity = change.has_unique_position && declared_key != Some(&[]);
+        if change.op == Op::Insert || !has_identity {
+            return Vec::new();
+        }
         let columns = match change.before.as_deref() {
-            _ if change.op == Op::Insert || !has_identity => return Vec::new(),
             Some(before) => field_names(before),
             None => declared_key.unwrap_or_default().to_vec(),
         };
@@ -132,7 +134,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         let is_checked = identity.is_some()
             || change.after.is_none()
             || is_native && (key.is_empty() || key.len() > self.target_key.len());
-        is_checked.then(|| (key.to_vec(), identity))
+        if is_checked { Some((key.to_vec(), identity)) } else { None }
     }
 
     /// Adds a change, as [`Merger::push_change`] does. A delete that has [`Self::lookup_columns`] needs no keys.
@@ -144,8 +146,8 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         line: Line,
     ) {
         let mut message_key = if is_native(&change) { Vec::new() } else { message_key_columns(&line.text) };
-        let (lookup_columns, source_key) =
-            (self.lookup_columns(&change), self.source_key(&change, &message_key));
+        let lookup_columns = self.lookup_columns(&change);
+        let source_key = self.source_key(&change, &message_key);
         if KeyFit::new(&self.target_key, &message_key) == KeyFit::Same {
             let key = std::mem::take(&mut message_key);
             merger.message_key.get_or_insert_with(|| (key, change.position.clone()));
@@ -175,7 +177,8 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         if self.queue.is_empty() {
             return merger.push_tombstone(key, line);
         }
-        let (key, lookup_columns) = (Some(key), Vec::new());
+        let key = Some(key);
+        let lookup_columns = Vec::new();
         self.push(Entry {
             change: None,
             key,
@@ -236,7 +239,9 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             let keyed_since = state
                 .keyed_since(&self.target_key)
                 .or(merger.message_key.as_ref().map(|(_, position)| position));
-            keyed_since.map_or(Ok(()), |position| self.check_message_keys(&queue, position, target))?;
+            if let Some(position) = keyed_since {
+                self.check_message_keys(&queue, position, target)?;
+            }
             let mut lookups = queue.iter().enumerate().filter(|(_, entry)| !entry.lookup_columns.is_empty());
             let columns = lookups.next().map_or_default(|(_, entry)| entry.lookup_columns.clone());
             let other = lookups.find(|(_, entry)| entry.lookup_columns != columns);
@@ -286,7 +291,8 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
     ) -> Result<(), T::Error> {
         let source_keys = entries.iter().filter_map(|entry| entry.source_key.as_ref());
         let Some((source_key, _)) = source_keys.last() else { return Ok(()) };
-        let (mut steps, no_position) = (HashMap::<&K, Steps>::new(), Position::default());
+        let mut steps = HashMap::<&K, Steps>::new();
+        let no_position = Position::default();
         let mut collisions = Vec::new();
         for entry @ Entry { change, old_key, line, .. } in entries {
             let Some(key) = &entry.key else { continue };
@@ -296,7 +302,9 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             let mut push =
                 |key, kind| steps.entry(key).or_default().push(Step { kind, position, identity, line });
             let old_key = old_key.as_ref().filter(|old_key| *old_key != key);
-            old_key.into_iter().for_each(|old_key| push(old_key, StepKind::Departure));
+            if let Some(old_key) = old_key {
+                push(old_key, StepKind::Departure);
+            }
             match change {
                 None => push(key, StepKind::Tombstone),
                 Some(change) if change.after.is_none() => push(key, StepKind::Departure),
@@ -316,7 +324,8 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         }
         let keys: Vec<K> = steps.keys().map(|key| (*key).clone()).collect();
         let mut stored = if keys.is_empty() { HashMap::new() } else { target.fetch(&keys, &[])? };
-        let (mut suspects, mut suspect_lines) = (Vec::new(), Vec::new());
+        let mut suspects = Vec::new();
+        let mut suspect_lines = Vec::new();
         for (key, steps) in &steps {
             for finding in steps.check(&stored.remove(*key).unwrap_or_default(), floor) {
                 match finding {
@@ -350,16 +359,18 @@ fn find_old_keys<T: KeyLookup>(
 ) -> Result<(), T::Error> {
     let identities = |entry: &Entry<T::Key>| {
         let Some(RowChange { before, after, .. }) = &entry.change else { return [None, None] };
-        let old_row = before.as_ref().or(after.as_ref()).filter(|_| !entry.lookup_columns.is_empty());
+        let old_row = if entry.lookup_columns.is_empty() { None } else { before.as_ref().or(after.as_ref()) };
         [old_row, after.as_ref()].map(|row| row_identity(row?, columns))
     };
     let identities: Vec<_> = entries.iter().map(identities).collect();
-    let (mut seen, mut wanted) = (HashSet::new(), Vec::new());
+    let mut seen = HashSet::new();
+    let mut wanted = Vec::new();
     for (entry, [old, new]) in entries.iter().zip(&identities) {
         wanted.extend(old.as_deref().filter(|old| seen.insert(*old)).map(|old| (old, entry.key.as_ref())));
         seen.extend(new.as_deref());
     }
-    let (mut rows, mut identities_by_key) = (HashMap::<String, Vec<T::Key>>::new(), HashMap::new());
+    let mut rows = HashMap::<String, Vec<T::Key>>::new();
+    let mut identities_by_key = HashMap::new();
     for (identity, key) in if wanted.is_empty() { Vec::new() } else { target.find_keys(columns, &wanted)? } {
         identities_by_key.insert(key.clone(), identity.clone());
         rows.entry(identity).or_default().push(key);
@@ -384,7 +395,9 @@ fn find_old_keys<T: KeyLookup>(
         }
         for key in entry.old_key.iter().chain(&entry.key) {
             let former_keys = identities_by_key.remove(key).and_then(|identity| rows.get_mut(&identity));
-            former_keys.into_iter().for_each(|keys| keys.retain(|other| other != key));
+            if let Some(keys) = former_keys {
+                keys.retain(|other| other != key);
+            }
         }
         if let Some((new, key)) = new.zip(entry.key.as_ref()) {
             identities_by_key.insert(key.clone(), new.clone());

@@ -27,10 +27,12 @@ fn pipe(cleaner: &mut Cleaner, message: &Value) -> Value {
 }
 
 fn transform(cleaner: &mut Cleaner, message: &Value) -> Value {
-    let (mut outer, value) = (message.clone(), message["value"].to_string());
+    let mut outer = message.clone();
+    let value = message["value"].to_string();
     outer["value"] = Value::Null;
     let outer = outer.to_string();
-    let (mut outer, mut value) = (Row::parse(outer.as_bytes()).unwrap(), Row::parse(value.as_bytes()).ok());
+    let mut outer = Row::parse(outer.as_bytes()).unwrap();
+    let mut value = Row::parse(value.as_bytes()).ok();
     match cleaner.clean_message(&mut outer, value.as_mut()) {
         Ok(Verdict::Passed) => outer.set_field("value", value.map_or("null".to_owned(), |row| row.json())),
         Ok(Verdict::Filtered) => return "filtered".into(),
@@ -79,7 +81,9 @@ fn rows_and_tombstone(key: &str, value: fn(&Value) -> Value) -> [Value; 3] {
 fn for_each_form(test: impl Fn(Way, &[Value; 3])) {
     for way in WAYS {
         for key in KEYS {
-            VALUES.into_iter().for_each(|value| test(way, &rows_and_tombstone(key, value)));
+            for value in VALUES {
+                test(way, &rows_and_tombstone(key, value));
+            }
         }
     }
 }

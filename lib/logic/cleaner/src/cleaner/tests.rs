@@ -40,15 +40,17 @@ fn clean(rules: &str, record: &Value) -> Value {
 
 fn is_unmatched(rules: &str, records: &[Value]) -> bool {
     let mut cleaner = cleaner(rules);
-    records.iter().for_each(|record| drop(clean_line(&mut cleaner, &record.to_string())));
+    for record in records {
+        drop(clean_line(&mut cleaner, &record.to_string()));
+    }
     cleaner.unmatched_mask().is_some()
 }
 
 #[test]
 fn both_rows_are_cleaned_in_every_envelope() {
     let rules = "[rename: {konto: iban}, mask: {iban: 2}, drop: [name], cast: {id: int}]";
-    let (raw_row, cleaned_row) =
-        (json!({"id": "1", "konto": IBAN, "name": "Eva"}), json!({"id": 1, "iban": MASKED_IBAN}));
+    let raw_row = json!({"id": "1", "konto": IBAN, "name": "Eva"});
+    let cleaned_row = json!({"id": 1, "iban": MASKED_IBAN});
     let wrappers: [fn(&Value) -> Value; 5] = [
         |row| row_change("u", row, row),
         |row| debezium("u", row, row),
@@ -136,7 +138,8 @@ fn an_update_that_leaves_a_filter_becomes_a_delete() {
     let row = |state: &str, iban: &str| json!({"id": 1, "state": state, "iban": iban});
     for filter in ["discard: {state: [test]}", "jq: 'select(.state != \"test\")'"] {
         let rules = format!("[{filter}, mask: {{iban: 2}}]");
-        let (live_row, test_row) = (row("live", IBAN), row("test", IBAN));
+        let live_row = row("live", IBAN);
+        let test_row = row("test", IBAN);
         assert_eq!(clean(&rules, &insert(&test_row)), "filtered");
         assert_eq!(clean(&rules, &row_change("u", &test_row, &test_row)), "filtered");
         assert_eq!(clean(&rules, &row_change("u", &live_row, &test_row)), delete(&row("live", MASKED_IBAN)));
@@ -153,7 +156,8 @@ fn an_update_that_leaves_a_filter_becomes_a_delete() {
 
 #[test]
 fn dedupe_removes_only_repeated_inserts() {
-    let (a, b) = (json!({"id": 1}), json!({"id": 2}));
+    let a = json!({"id": 1});
+    let b = json!({"id": 2});
     let truncate = row_change("t", &Value::Null, &Value::Null);
     let update = row_change("u", &Value::Null, &a);
     let records = [
@@ -235,7 +239,8 @@ fn a_tombstone_gets_the_key_of_its_delete() {
 
 #[test]
 fn rules_that_name_the_envelope_apply_to_it() {
-    let (raw_row, masked_row) = (json!({"iban": IBAN}), json!({"iban": MASKED_IBAN}));
+    let raw_row = json!({"iban": IBAN});
+    let masked_row = json!({"iban": MASKED_IBAN});
     let update = row_change("u", &raw_row, &raw_row);
     assert_eq!(clean("mask: {after.iban: 2}", &update), row_change("u", &masked_row, &masked_row));
     assert_eq!(
@@ -353,7 +358,8 @@ fn encoded_insert() -> Value {
 
 /// Returns the value and the type of a column as a sink reads them.
 fn read_by_sink(record: &Value, column: &str) -> (Value, String) {
-    let (line, mut decoder) = (record.to_string(), Decoder::default());
+    let line = record.to_string();
+    let mut decoder = Decoder::default();
     let Ok(Some(Event::Row(change))) = decoder.decode(line.as_bytes()) else { panic!("{line}") };
     let row: Value = serde_json::from_str(&change.after.unwrap()).unwrap();
     let (_, type_word) = decoder.column_types().iter().find(|(name, _)| name == column).unwrap();

@@ -113,7 +113,8 @@ impl Combiner {
     }
 
     fn open_group(&mut self, start: i64, key_id: KeyId, key: &[u8]) -> usize {
-        let (offset, key_start) = (self.accumulators.len(), self.key_bytes.len());
+        let offset = self.accumulators.len();
+        let key_start = self.key_bytes.len();
         self.accumulators.extend_from_slice(&self.empty_group);
         self.key_bytes.extend_from_slice(key);
         self.groups.push((start, key_start..self.key_bytes.len()));
@@ -143,10 +144,12 @@ impl Engine {
         for (start, key_range) in groups {
             let window = (start, self.assigner.end(start));
             let pane = get_or_open_pane(panes, &self.plan, self.watermark_us, &mut self.next_fire_us, window);
-            let (key, partials) =
-                (&key_bytes[key_range], accumulators.by_ref().take(self.plan.aggregates.len()));
+            let key = &key_bytes[key_range];
+            let partials = accumulators.by_ref().take(self.plan.aggregates.len());
             if let Some(group) = pane.groups.get_mut(key) {
-                partials.zip(&mut group.accumulators).for_each(|(partial, total)| total.merge(partial));
+                for (partial, total) in partials.zip(&mut group.accumulators) {
+                    total.merge(partial);
+                }
             } else {
                 self.memory_bytes += group_bytes(&self.plan, key);
                 pane.groups.insert(key.into(), Group { accumulators: partials.collect(), emitted_rows: 0 });
@@ -165,10 +168,12 @@ mod tests {
 
     #[test]
     fn keys_that_differ_in_their_length_or_in_any_byte_have_different_ids() {
-        let (windows, aggregates) = (Windows::Tumbling { size_us: 1_000_000 }, vec![Aggregate::Count]);
+        let windows = Windows::Tumbling { size_us: 1_000_000 };
+        let aggregates = vec![Aggregate::Count];
         let plan =
             Plan { windows, watermark_delay_us: 0, lateness_us: 0, emit: crate::Emit::Final, aggregates };
-        let (mut combiner, mut ids) = (Combiner::new(&plan).unwrap(), HashSet::new());
+        let mut combiner = Combiner::new(&plan).unwrap();
+        let mut ids = HashSet::new();
         for length in 0..40 {
             // The last index changes no byte.
             for changed in 0..=length {

@@ -81,12 +81,12 @@ fn expand_variables(text: &str) -> String {
     let mut chunks = text.split('$');
     let mut expanded_text = chunks.next().unwrap_or_default().to_owned();
     for chunk in chunks {
-        let reference_text = chunk.strip_prefix('{').unwrap_or(chunk);
+        let reference_text = chunk.trim_prefix('{');
         let (name, rest) =
             reference_text.split_at(reference_text.find(|c| !is_in_name(c)).unwrap_or(reference_text.len()));
         if let Some(value) = variable_values.entry(name).or_insert_with(|| paths_for_key(text, name).pop()) {
             expanded_text += value;
-            expanded_text += rest.strip_prefix('}').unwrap_or(rest);
+            expanded_text += rest.trim_prefix('}');
         } else {
             expanded_text.push('$');
             expanded_text += chunk;
@@ -99,30 +99,34 @@ fn expand_variables(text: &str) -> String {
 pub(super) fn paths_for_key(text: &str, key: &str) -> Vec<String> {
     let is_in_key = |c: char| c.is_alphanumeric() || "_/.".contains(c);
     let mut paths = Vec::new();
-    for (offset, _) in text.match_indices(key).filter(|_| !key.is_empty()) {
-        let (before, mut rest) = (&text[..offset], &text[offset + key.len()..]);
-        if before.trim_end_matches('-').ends_with(is_in_key)
-            || !rest.starts_with(is_punctuation)
-            || rest.starts_with('-')
-        {
-            continue;
-        }
-        let mut is_list = false;
-        loop {
-            let value_text = rest.trim_start_matches(|c| is_punctuation(c) || (is_list && c == ','));
-            let separator_text = &rest[..rest.len() - value_text.len()];
-            if !value_text.starts_with('/') {
-                break;
+    if !key.is_empty() {
+        for (offset, _) in text.match_indices(key) {
+            let before = &text[..offset];
+            let mut rest = &text[offset + key.len()..];
+            if before.trim_end_matches('-').ends_with(is_in_key)
+                || !rest.starts_with(is_punctuation)
+                || rest.starts_with('-')
+            {
+                continue;
             }
-            is_list |= separator_text.contains('[');
-            let is_quoted = separator_text.ends_with(['"', '\'']);
-            let is_end =
-                |c: char| "\"'\\\n".contains(c) || (!is_quoted && (c.is_whitespace() || ",]}".contains(c)));
-            let (path, after) = value_text.split_at(value_text.find(is_end).unwrap_or(value_text.len()));
-            paths.push(path.to_owned());
-            rest = after;
-            if !is_list {
-                break;
+            let mut is_list = false;
+            loop {
+                let value_text = rest.trim_start_matches(|c| is_punctuation(c) || (is_list && c == ','));
+                let separator_text = &rest[..rest.len() - value_text.len()];
+                if !value_text.starts_with('/') {
+                    break;
+                }
+                is_list |= separator_text.contains('[');
+                let is_quoted = separator_text.ends_with(['"', '\'']);
+                let is_end = |c: char| {
+                    "\"'\\\n".contains(c) || (!is_quoted && (c.is_whitespace() || ",]}".contains(c)))
+                };
+                let (path, after) = value_text.split_at(value_text.find(is_end).unwrap_or(value_text.len()));
+                paths.push(path.to_owned());
+                rest = after;
+                if !is_list {
+                    break;
+                }
             }
         }
     }

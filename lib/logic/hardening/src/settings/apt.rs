@@ -17,7 +17,8 @@ enum Statement {
 
 /// Returns the options in effect by their lowercase names.
 pub(super) fn read_options<F: Files + ?Sized>(system: &F) -> Result<BTreeMap<String, ConfigValue>, F::Error> {
-    let (mut options, mut visited) = (BTreeMap::new(), BTreeSet::new());
+    let mut options = BTreeMap::new();
+    let mut visited = BTreeSet::new();
     let mut pending = Vec::from([APT_CONF.to_owned(), format!("{APT_CONF}.d/")].map(Statement::Include));
     while let Some(statement) = pending.pop() {
         match statement {

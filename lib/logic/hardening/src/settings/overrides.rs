@@ -47,8 +47,9 @@ impl ConfigKey<'_> {
                     scoped_name.is_some_and(|(_, scoped_name)| scoped_name == name)
                 };
                 let options = apt::read_options(system)?.into_iter();
-                let values =
-                    options.filter_map(|(option, value)| is_for_one_program(&option).then_some(value));
+                let values = options.filter_map(
+                    |(option, value)| if is_for_one_program(&option) { Some(value) } else { None },
+                );
                 Overrides { values: values.collect(), file_role: FileRole::Used }
             }
             (PWQUALITY_CONF, name) => pwquality_overrides(system, name)?,

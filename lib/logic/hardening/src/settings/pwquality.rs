@@ -33,8 +33,9 @@ pub(super) fn read<F: Files + ?Sized>(system: &F, name: &str) -> Result<Option<C
         for (line, content) in (1..).zip(system.read_text(&file)?.unwrap_or_default().lines()) {
             let content = content.split('#').next().unwrap_or_default().trim();
             let (key, value) = content.split_at(content.find([' ', '\t', '=']).unwrap_or(content.len()));
-            let (key, value) = (key.to_lowercase(), value.trim_start());
-            let value = value.strip_prefix('=').unwrap_or(value).trim_start();
+            let key = key.to_lowercase();
+            let value = value.trim_start();
+            let value = value.trim_prefix('=').trim_start();
             let is_valid = content.is_empty()
                 || OTHER_SETTINGS.contains(&key.as_str())
                 || (NUMBER_SETTINGS.contains(&key.as_str()) && value.parse::<i32>().is_ok());

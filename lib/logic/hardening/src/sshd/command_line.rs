@@ -35,7 +35,9 @@ struct Located {
 impl Located {
     /// Splits the text at whitespace outside of quotes, and removes the quotes.
     fn words(&self) -> Vec<Self> {
-        let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+        let mut words = Vec::new();
+        let mut word = String::new();
+        let mut quote = None;
         for character in self.text.chars().chain([' ']) {
             match (quote, character) {
                 (None, '"' | '\'') => quote = Some(character),
@@ -87,7 +89,9 @@ fn unit_arguments<F: Files + ?Sized>(system: &F) -> Result<Option<Vec<Located>>,
     // On Debian, one name is an alias of the other, and the drop-ins of both apply.
     let mut drop_ins = ["ssh.service", "sshd.service"].map(|unit| init::unit_drop_ins(system, unit)).concat();
     drop_ins.sort_by(|left, right| left.rsplit('/').next().cmp(&right.rsplit('/').next()));
-    let (mut command, mut variables, mut environment_files) = (None, BTreeMap::new(), Vec::new());
+    let mut command = None;
+    let mut variables = BTreeMap::new();
+    let mut environment_files = Vec::new();
     for file in [unit_file].into_iter().chain(drop_ins) {
         for (key, value) in read_lines(system, &file)?.iter().filter_map(Located::assignment) {
             match (key.as_str(), value.text.is_empty()) {
@@ -119,7 +123,8 @@ fn unit_arguments<F: Files + ?Sized>(system: &F) -> Result<Option<Vec<Located>>,
 
 /// Returns the lines of a file without comment lines. A backslash at the end continues a line.
 fn read_lines<F: Files + ?Sized>(system: &F, file: &str) -> Result<Vec<Located>, F::Error> {
-    let (mut lines, mut is_continued) = (Vec::<Located>::new(), false);
+    let mut lines = Vec::<Located>::new();
+    let mut is_continued = false;
     let file_text = system.read_text(file)?.unwrap_or_default();
     for (line, text) in (1..).zip(file_text.lines().map(str::trim)) {
         if text.starts_with(['#', ';']) {

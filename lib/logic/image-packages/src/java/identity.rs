@@ -283,12 +283,13 @@ fn family_group(artifact: &str, major: u32) -> Option<&'static str> {
     let families = rows.flat_map(|(group, families)| families.split(' ').map(move |family| (family, group)));
     let matches = families.filter_map(|(family, group)| {
         let (name, min_major) = family.split_once('@').unwrap_or((family, "0"));
-        let (suffix, min_major) = (artifact.strip_prefix(name)?, min_major.parse::<u32>().ok()?);
-        ((suffix.is_empty() || suffix.starts_with('-')) && major >= min_major).then_some((
-            name.len(),
-            min_major,
-            group,
-        ))
+        let suffix = artifact.strip_prefix(name)?;
+        let min_major = min_major.parse::<u32>().ok()?;
+        if (suffix.is_empty() || suffix.starts_with('-')) && major >= min_major {
+            Some((name.len(), min_major, group))
+        } else {
+            None
+        }
     });
     matches.max().map(|(.., group)| group)
 }
@@ -308,7 +309,10 @@ fn spring_group(artifact: &str) -> Option<String> {
 /// excluded, because its old components have their own groups.
 fn group_from_class_dir(dir: &str) -> Option<String> {
     let is_domain = ["org/", "com/", "net/", "io/", "de/"].iter().any(|domain| dir.starts_with(domain));
-    (is_domain && dir != "org/apache/commons").then(|| dir.replace('/', "."))
+    if !is_domain || dir == "org/apache/commons" {
+        return None;
+    }
+    Some(dir.replace('/', "."))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ pub(super) struct Pom {
 
 /// Returns the group and artifact in the path of a POM; `None` for other paths.
 pub(super) fn parse_path(name: &str) -> Option<(&str, &str)> {
-    name.strip_prefix("META-INF/maven/")?.strip_suffix("/pom.xml")?.split_once('/')
+    name.strip_circumfix("META-INF/maven/", "/pom.xml")?.split_once('/')
 }
 
 impl Pom {
@@ -30,7 +30,11 @@ impl Pom {
         // A property may refer to another property.
         for _ in 0..4 {
             let Some((before, name, after)) = split_placeholder(&version) else {
-                return (!version.is_empty()).then(|| (format!("{group}:{artifact}"), version));
+                return if version.is_empty() {
+                    None
+                } else {
+                    Some((format!("{group}:{artifact}"), version))
+                };
             };
             let property_value = match name {
                 "project.parent.version" | "parent.version" => child_text(parent?, "version")?,

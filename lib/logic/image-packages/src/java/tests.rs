@@ -194,7 +194,8 @@ fn limits_the_decompressed_size() {
 /// Rewrites the central directory so that it lists the archive's only entry 60 times, under different names.
 fn with_overlapping_entries(archive: &[u8]) -> Vec<u8> {
     let find = |signature: &[u8]| memchr::memmem::rfind(archive, signature).unwrap();
-    let (directory_start, end) = (find(b"PK\x01\x02"), find(b"PK\x05\x06"));
+    let directory_start = find(b"PK\x01\x02");
+    let end = find(b"PK\x05\x06");
     let mut copies = archive[directory_start..end].repeat(60);
     for (first, copy) in (b'0'..).zip(copies.chunks_mut(end - directory_start)) {
         copy[46] = first;

@@ -50,8 +50,8 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
             continue;
         }
         for pair in 0..u16_at(page, 20, order)? / 2 {
-            let (key, value) =
-                (hash_database.entry(page, pair * 2)?, hash_database.entry(page, pair * 2 + 1)?);
+            let key = hash_database.entry(page, pair * 2)?;
+            let value = hash_database.entry(page, pair * 2 + 1)?;
             // Key 0 holds the next package number, not a header.
             if key != [1, 0, 0, 0, 0] {
                 hash_database.read_value(value, &mut blob)?;
@@ -85,7 +85,8 @@ impl<'a> HashDatabase<'a> {
             blob.extend_from_slice(&entry[1..]);
             return Some(());
         }
-        let (mut page_number, length) = (usize_at(entry, 4, self.order)?, usize_at(entry, 8, self.order)?);
+        let mut page_number = usize_at(entry, 4, self.order)?;
+        let length = usize_at(entry, 8, self.order)?;
         if entry[0] != 3 || length > self.database.len() {
             return None;
         }
@@ -98,6 +99,6 @@ impl<'a> HashDatabase<'a> {
             blob.extend_from_slice(page_data);
             page_number = usize_at(page, 16, self.order)?;
         }
-        (blob.len() == length).then_some(())
+        if blob.len() == length { Some(()) } else { None }
     }
 }

@@ -136,7 +136,7 @@ fn record_files(name: &str, header: &Header<'_>, owners: &mut FileOwners) {
     let dirs: Vec<_> = header.strings(tag::DIR_NAMES).collect();
     for (file, dir_index) in header.strings(tag::BASE_NAMES).zip(header.numbers(tag::DIR_INDEXES)) {
         if let Some(dir) = dirs.get(dir_index as usize) {
-            owners.add(dir.strip_suffix(b"/").unwrap_or(dir), file);
+            owners.add(dir.trim_suffix(b"/"), file);
         }
     }
 }

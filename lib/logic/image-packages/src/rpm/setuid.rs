@@ -32,7 +32,9 @@ pub fn rpm_setuid_files(database: &[u8], wal: &[u8]) -> Option<Vec<(String, u32)
     } else if bdb::has_magic(database) {
         bdb::for_each_blob(database, &mut visit)?;
     } else {
-        sqlite::has_magic(database, wal).then_some(())?;
+        if !sqlite::has_magic(database, wal) {
+            return None;
+        }
         sqlite::for_each_blob(database, wal, "Packages", &mut visit)?;
     }
     Some(files)

@@ -62,10 +62,13 @@ impl Addon {
             fields.entry(IMAGE.into()).and_modify(|image| *image = without_tag(image));
             // The API server adds the group of users and groups.
             fields.retain(|name, _| !name.ends_with("].apiGroup"));
-            fields.values_mut().for_each(|value| value.truncate(value.trim_end().len()));
+            for value in fields.values_mut() {
+                value.truncate(value.trim_end().len());
+            }
             fields
         };
-        let (current, rendered) = (fields(object), rendered.map(fields));
+        let current = fields(object);
+        let rendered = rendered.map(fields);
         let is_workload = matches!(kind, "DaemonSet" | "Deployment");
         let mut stock = stock_fields(&[kind, if is_workload { "workload" } else { "" }]);
         let repository = [&rewrite.cluster[self.section()], rewrite.cluster]
@@ -75,10 +78,12 @@ impl Addon {
             rendered.is_none() && !image.contains('@') && image.starts_with(repository.unwrap_or_default())
         };
         stock.extend(current.get(IMAGE).filter(is_configured).map(|image| (IMAGE.into(), image.clone())));
-        for (name, value) in rewrite.proxy_variables.iter().filter(|_| self == Self::KubeProxy) {
-            let digest = env_setting(&serde_json::json!({"value": value})).1;
-            stock.insert(format!("container.env[{name}].name"), name.clone());
-            stock.insert(format!("container.env[{name}].value"), digest);
+        if self == Self::KubeProxy {
+            for (name, value) in &rewrite.proxy_variables {
+                let digest = env_setting(&serde_json::json!({"value": value})).1;
+                stock.insert(format!("container.env[{name}].name"), name.clone());
+                stock.insert(format!("container.env[{name}].value"), digest);
+            }
         }
         let mut edits = edited_fields(&current, rendered.as_ref(), &stock, rewrite.is_same_version);
         let may_be_patched =

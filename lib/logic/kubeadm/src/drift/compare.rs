@@ -254,7 +254,9 @@ impl NodeChecker<'_> {
             if is_certain { Status::Fail } else { Status::Warn },
             message,
         );
-        (finding.file, finding.current, finding.want) = (source.file(), current_value, expected_value);
+        finding.file = source.file();
+        finding.current = current_value;
+        finding.want = expected_value;
         if is_identity && is_certain {
             finding.severity = Severity::Critical;
             finding.fix(fix_hint(Source::Membership));
@@ -284,14 +286,19 @@ fn membership_differences(
             && expected.parse::<std::net::SocketAddr>().is_ok();
         // Under another name, the difference is not critical.
         let can_move = name == "endpoint" && desired.extra_endpoints.contains(current_value);
-        let (current_value, expected_value) = (Some(current_value.clone()), Some(expected.clone()));
-        (!is_equal).then(|| Difference {
-            name: if can_move { "the virtual address".into() } else { name.clone() },
-            current_value,
-            expected_value,
-            is_certain: !may_be_alias,
-            is_manual: false,
-        })
+        let current_value = Some(current_value.clone());
+        let expected_value = Some(expected.clone());
+        if is_equal {
+            None
+        } else {
+            Some(Difference {
+                name: if can_move { "the virtual address".into() } else { name.clone() },
+                current_value,
+                expected_value,
+                is_certain: !may_be_alias,
+                is_manual: false,
+            })
+        }
     });
     differences.collect()
 }
@@ -314,7 +321,8 @@ fn setting_differences(
         section.explicit.keys().chain(section.implied.keys()).chain(actual.keys()).collect();
     let differences = names.into_iter().filter_map(|name| {
         let current_value = actual.get(name);
-        let (explicit_value, implied_value) = (section.explicit.get(name), section.implied.get(name));
+        let explicit_value = section.explicit.get(name);
+        let implied_value = section.implied.get(name);
         let expected_value = explicit_value.or(implied_value);
         let was_explicit = knows_removals && desired_at_setup.explicit.contains_key(name);
         // kubeadm itself wrote this value, and the documents have not changed since.
@@ -379,17 +387,21 @@ fn changes_since_baseline(
     let desired_at_setup = &baseline.desired_settings.get(&source)?.explicit;
     let names: BTreeSet<_> = desired_at_setup.keys().chain(section.explicit.keys()).collect();
     let differences = names.into_iter().filter_map(|name| {
-        let (current_value, expected_value) =
-            (desired_at_setup.get(name).cloned(), section.explicit.get(name).cloned());
+        let current_value = desired_at_setup.get(name).cloned();
+        let expected_value = section.explicit.get(name).cloned();
         let is_equal =
             current_value.as_ref().zip(expected_value.as_ref()).is_some_and(|(a, b)| is_equivalent(a, b));
-        (!is_equal).then(|| Difference {
-            name: name.clone(),
-            current_value,
-            expected_value,
-            is_certain: true,
-            is_manual: false,
-        })
+        if is_equal {
+            None
+        } else {
+            Some(Difference {
+                name: name.clone(),
+                current_value,
+                expected_value,
+                is_certain: true,
+                is_manual: false,
+            })
+        }
     });
     Some(differences.collect())
 }

@@ -112,7 +112,8 @@ fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'
     let loopback: IpAddr =
         if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
     let url = |address: IpAddr, port: u16| format!("https://{}", SocketAddr::new(address, port));
-    let (networking, etcd) = (&cluster["networking"], &cluster["etcd"]);
+    let networking = &cluster["networking"];
+    let etcd = &cluster["etcd"];
     match source {
         Source::ApiServer => {
             let issuer = format!("https://kubernetes.default.svc.{}", value_text(&networking["dnsDomain"]));

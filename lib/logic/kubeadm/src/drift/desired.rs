@@ -116,7 +116,8 @@ impl DesiredSettings {
         let documents = init::build_documents(platform, host, options)?;
         let find_kind =
             |kind: &str| documents.iter().find(|document| document["kind"] == kind).unwrap_or(&Value::Null);
-        let (init_config, cluster) = (find_kind("InitConfiguration"), find_kind("ClusterConfiguration"));
+        let init_config = find_kind("InitConfiguration");
+        let cluster = find_kind("ClusterConfiguration");
         let registration = &init_config["nodeRegistration"];
         let address = node_address(platform, host)?;
 
@@ -141,8 +142,11 @@ impl DesiredSettings {
             uploaded_settings.extend(shared_names.map(|name| san_setting(settings::UPLOADED_NAMES, &name)));
             uploaded_settings.extend(addon_settings(cluster));
             explicit_by_source.extend(static_pod_settings(init_config, cluster));
-            let proxy_config =
-                platform.cluster.kube_proxy.then(|| flatten(find_kind("KubeProxyConfiguration")));
+            let proxy_config = if platform.cluster.kube_proxy {
+                Some(flatten(find_kind("KubeProxyConfiguration")))
+            } else {
+                None
+            };
             let files = crate::api_server_files(&platform.cluster)?;
             let file_settings = files.iter().map(|(path, content)| settings::file_setting(path, content));
             explicit_by_source.entry(Source::ApiServer).or_default().extend(file_settings);
@@ -226,8 +230,10 @@ fn normalize_socket_url(url: &str) -> String {
 }
 
 pub(super) fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(Source, Settings)> {
-    let (endpoint, networking) = (&init_config["localAPIEndpoint"], &cluster["networking"]);
-    let (repository, etcd) = (&cluster["imageRepository"], &cluster["etcd"]["local"]);
+    let endpoint = &init_config["localAPIEndpoint"];
+    let networking = &cluster["networking"];
+    let repository = &cluster["imageRepository"];
+    let etcd = &cluster["etcd"]["local"];
     let api_server = non_null_settings([
         ("image repository", repository),
         ("--advertise-address", &endpoint["advertiseAddress"]),
@@ -261,7 +267,8 @@ pub(super) fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(
 
 /// Returns the images of kube-proxy and `CoreDNS`, as far as the documents specify them.
 fn addon_settings(cluster: &Value) -> Settings {
-    let (repository, dns) = (&cluster["imageRepository"], &cluster["dns"]);
+    let repository = &cluster["imageRepository"];
+    let dns = &cluster["dns"];
     // Only in the default registry does kubeadm expect CoreDNS in a directory of its own.
     let dns_repository = match dns.get("imageRepository").unwrap_or(repository) {
         repository if repository == "registry.k8s.io" => &Value::from("registry.k8s.io/coredns"),

@@ -31,7 +31,8 @@ fn node_with(source: Source, content: &str) -> NodeRoot {
 }
 
 fn file_edits(source: Source, content: &str, patches: &[&str]) -> Vec<Edit> {
-    let (platform, config) = (platform::parse(EXAMPLE_PLATFORM).unwrap(), config());
+    let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
+    let config = config();
     let node = node_with(source, content);
     let edits =
         node.edits_lost_by_upgrade(&platform, platform.host("cp1").unwrap(), &rewrite(&config, patches));

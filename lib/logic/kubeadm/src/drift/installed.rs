@@ -67,7 +67,10 @@ fn run(command: &mut Command, input: &str) -> Option<String> {
     let output =
         process::run(command, &RunOptions { input: input.into(), ..RunOptions::with_timeout(TIMEOUT) })
             .ok()?;
-    output.exit.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    if !output.exit.success() {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Extracts a source's settings from the output of `kubeadm config print init-defaults`.

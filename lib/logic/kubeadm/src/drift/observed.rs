@@ -362,7 +362,8 @@ impl ObservedSettings {
         let mut node_settings: Settings = node.spec.taints.iter().map(settings::taint_setting).collect();
         node_settings
             .extend(node.metadata.labels.into_iter().map(|(key, value)| (format!("label {key}"), value)));
-        let proxy_config = wants_kube_proxy.then(|| config_map("kube-proxy", "config.conf")).transpose()?;
+        let proxy_config =
+            if wants_kube_proxy { Some(config_map("kube-proxy", "config.conf")?) } else { None };
         self.sections.extend([
             (Source::KubeProxy, flatten(&proxy_config.unwrap_or_default())),
             (Source::ClusterConfig, api_only_settings),

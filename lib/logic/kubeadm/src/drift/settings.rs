@@ -26,7 +26,9 @@ fn flatten_into(value: &Value, path: &str, settings: &mut Settings) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            fields.iter().for_each(|(name, field)| flatten_into(field, &child_path(name), settings));
+            for (name, field) in fields {
+                flatten_into(field, &child_path(name), settings);
+            }
         }
         Value::Array(list) if list.iter().any(Value::is_object) => {
             for (index, item) in list.iter().enumerate() {

@@ -79,7 +79,8 @@ impl NodeRoot {
         host: &Host,
         rewrite: &Rewrite,
     ) -> Result<Vec<(Source, Edit)>> {
-        let (baseline, address) = (Baseline::load(self)?, node_address(platform, host)?);
+        let baseline = Baseline::load(self)?;
+        let address = node_address(platform, host)?;
         let mut configured = static_pod_settings(&Value::Null, rewrite.cluster);
         let mut kubelet = flatten(rewrite.kubelet);
         let instance = self.read_yaml(KUBELET_INSTANCE_CONFIG)?;
@@ -108,9 +109,9 @@ impl NodeRoot {
             let mut fields = self.edited_pod_fields(source, staged.as_ref(), rewrite.is_same_version)?;
             // The baseline has the flags, volumes and variables of patches, but not their other fields.
             let uncertain = edits.iter_mut().filter(|_| written.is_none()).chain(&mut fields);
-            uncertain.for_each(|edit| {
+            for edit in uncertain {
                 edit.is_certain &= !may_be_patched || edit.name.starts_with(SECOND_MANIFEST);
-            });
+            }
             lost.extend(edits.into_iter().chain(fields).map(|edit| (source, edit)));
         }
         Ok(lost)
@@ -154,8 +155,8 @@ impl NodeRoot {
 
     /// Returns the fields of a manifest that [`read_static_pod`] leaves out.
     fn other_pod_fields(&self, source: Source) -> Result<Settings> {
-        let (pod, main) =
-            (self.read_yaml(&source.file().unwrap_or_default())?.unwrap_or_default(), source.check_name());
+        let pod = self.read_yaml(&source.file().unwrap_or_default())?.unwrap_or_default();
+        let main = source.check_name();
         let mut fields = object_fields(&pod, main);
         let container =
             array_items(&pod["spec"]["containers"]).iter().find(|container| container["name"] == main);

@@ -21,7 +21,9 @@ fn node_with(files: &[(&str, &str)]) -> (tempfile::TempDir, NodeRoot) {
     let dir = tempfile::tempdir().unwrap();
     let node = NodeRoot::new(dir.path());
     write(&node, "/proc/stat", &format!("cpu 1 2\nbtime {BOOTED_AT_SECONDS}\n"));
-    files.iter().for_each(|(path, content)| write(&node, path, content));
+    for (path, content) in files {
+        write(&node, path, content);
+    }
     (dir, node)
 }
 

@@ -123,8 +123,10 @@ struct Builder<'a> {
 impl Builder<'_> {
     /// Builds a field. A repeated node outside of a list group is a list of required elements.
     fn field(&mut self, field: &Field, stored: FileField) -> Option<Part> {
+        if !stored.is_repeated() {
+            return self.value(field, stored);
+        }
         match &field.field_type {
-            _ if !stored.is_repeated() => self.value(field, stored),
             Type::List(element) => {
                 let element = self.value(element, stored)?;
                 Some(Part::repeated(None, element, stored))

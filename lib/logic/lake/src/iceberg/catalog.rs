@@ -99,7 +99,8 @@ impl Catalog {
     /// # Errors
     /// Fails if the URL is invalid, a directory catalog has none, or a REST catalog does not answer.
     pub fn open(options: CatalogOptions, namespace: &str, url: Option<&str>, io: FileIo) -> Result<Self> {
-        let (io, location) = (Arc::new(io), url.map(absolute_uri).transpose()?);
+        let io = Arc::new(io);
+        let location = url.map(absolute_uri).transpose()?;
         let backend: Arc<dyn Backend> = match options {
             CatalogOptions::Directory => {
                 let root =
@@ -210,7 +211,7 @@ fn absolute_uri(url: &str) -> Result<String> {
         }
         return normalize(url.trim_end_matches('/'));
     };
-    let path = std::path::Path::new(path.strip_prefix("//").unwrap_or(path));
+    let path = std::path::Path::new(path.trim_prefix("//"));
     let mut absolute = std::path::PathBuf::new();
     for component in std::path::absolute(path).map_err(io_error(path))?.components() {
         absolute.push(component);

@@ -85,14 +85,17 @@ impl ChangeSet {
         omitted: Vec<usize>,
     ) -> PendingRow {
         let Some(base) = self.keys.get(&base_key).and_then(|state| state.row.as_ref()) else {
-            return PendingRow { cells, inherited: (!omitted.is_empty()).then_some((omitted, base_key)) };
+            return PendingRow {
+                cells,
+                inherited: if omitted.is_empty() { None } else { Some((omitted, base_key)) },
+            };
         };
         for index in &omitted {
             cells[*index] = base.cells.get(*index).cloned().unwrap_or(Cell::Null);
         }
         let inherited = base.inherited.clone().and_then(|(mut indices, stored_key)| {
             indices.retain(|index| omitted.contains(index));
-            (!indices.is_empty()).then_some((indices, stored_key))
+            if indices.is_empty() { None } else { Some((indices, stored_key)) }
         });
         PendingRow { cells, inherited }
     }

@@ -339,7 +339,7 @@ impl Table {
 
         let older_rows = changelog.bookmark.rows - changelog.added_rows();
         let is_appended = older_rows == bookmark.rows && changelog.has_same_key();
-        Ok(is_appended.then_some(changelog))
+        Ok(if is_appended { Some(changelog) } else { None })
     }
 
     fn all_rows(

@@ -92,7 +92,7 @@ impl ColumnDecoder {
             is_decimal: column.converted_type() == ConvertedType::DECIMAL,
             max_definition: column.max_def_level(),
             scale_to_micros,
-            text_type: has_text_form(field_type).then(|| field_type.clone()),
+            text_type: if has_text_form(field_type) { Some(field_type.clone()) } else { None },
             reader: get_column_reader(column, Box::new(pages)),
         })
     }
@@ -142,14 +142,16 @@ fn read_batch<T: DataType>(
     max_definition: i16,
     to_cell: impl Fn(T::T) -> Option<Cell<'static>>,
 ) -> parquet::errors::Result<Batch> {
-    let (mut definitions, mut repetitions) = (Vec::with_capacity(rows), Vec::new());
+    let mut definitions = Vec::with_capacity(rows);
+    let mut repetitions = Vec::new();
     let mut values = Vec::with_capacity(rows);
     let (read_rows, _, entries) =
         reader.read_records(rows, Some(&mut definitions), Some(&mut repetitions), &mut values)?;
     definitions.resize(entries, 0);
     let mut values = values.into_iter();
     let cell = |level: &i16| if *level < max_definition { Some(Cell::Null) } else { to_cell(values.next()?) };
-    let cells = definitions.iter().map(cell).collect::<Option<Vec<_>>>().filter(|_| read_rows == rows);
+    let cells =
+        if read_rows == rows { definitions.iter().map(cell).collect::<Option<Vec<_>>>() } else { None };
     Ok(Batch::new(cells.ok_or_else(invalid_values)?, definitions, repetitions))
 }
 

@@ -52,7 +52,8 @@ impl Table {
             }
             let Some(transaction) = plan(table)? else { return Ok(Vec::new()) };
             let snapshot = table.write_snapshot(snapshot_id, &transaction)?;
-            let (mut updates, metadata) = (transaction.updates, table.metadata());
+            let mut updates = transaction.updates;
+            let metadata = table.metadata();
             updates.extend(transaction.state.updates(metadata, snapshot.sequence_number));
             updates.extend(metadata.updates_for_snapshot(snapshot));
             updates.extend(history::trimming_updates(metadata));
@@ -103,7 +104,8 @@ impl Table {
     /// Writes the manifests and the manifest list of a snapshot.
     fn write_snapshot(&self, snapshot_id: i64, transaction: &Transaction) -> Result<Snapshot> {
         let metadata = self.metadata().updated(&transaction.updates, "", now_ms());
-        let (parent, directory) = (metadata.current_snapshot(), metadata.metadata_directory());
+        let parent = metadata.current_snapshot();
+        let directory = metadata.metadata_directory();
         let mut snapshot = Snapshot {
             snapshot_id,
             parent_snapshot_id: parent.map(|parent| parent.snapshot_id),
@@ -167,7 +169,8 @@ impl Table {
         let should_merge =
             current.iter().filter(|manifest| is_small(manifest)).count() >= MAX_SMALL_MANIFESTS;
         let is_removed = |entry: &ManifestEntry| removed.contains(&entry.file.file_path);
-        let (mut reused, mut rewritten) = (Vec::new(), Vec::new());
+        let mut reused = Vec::new();
+        let mut rewritten = Vec::new();
         for manifest in current {
             let is_merged = (transaction.renews_manifests || should_merge && is_small(&manifest))
                 && partition_types(metadata, manifest.partition_spec_id).is_ok();
@@ -244,7 +247,9 @@ fn summary(
         let [added, removed] =
             [Status::Added, Status::Deleted].map(|status| files(status).map(measure).sum::<u64>());
         for (prefix, count) in [("added", added), (removed_prefix, removed)] {
-            summary.extend((count > 0).then(|| (format!("{prefix}-{name}"), count.to_string())));
+            if count > 0 {
+                summary.insert(format!("{prefix}-{name}"), count.to_string());
+            }
         }
         let total_key = format!("total-{name}");
         let previous = parent.map_or(Some(0), |parent| parent.summary.get(&total_key)?.parse::<u64>().ok());

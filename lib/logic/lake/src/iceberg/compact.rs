@@ -54,8 +54,11 @@ impl Table {
         let has_key = !self.metadata().schema().identifier_field_ids.is_empty();
         // A writer may merge tiny files meanwhile, which must not undo the work on the others.
         let class = |file: &DataFile, has_deletes: bool| {
-            (file.file_size_in_bytes < target_bytes / 4 * 3 || has_deletes)
-                .then_some((has_key && file.file_size_in_bytes < TINY_FILE_BYTES).into())
+            if file.file_size_in_bytes < target_bytes / 4 * 3 || has_deletes {
+                Some((has_key && file.file_size_in_bytes < TINY_FILE_BYTES).into())
+            } else {
+                None
+            }
         };
         self.rewrite(class, |count, has_deletes| count > 1 || has_deletes, target_bytes, should_stop)
     }
@@ -64,8 +67,11 @@ impl Table {
     /// commits, and so does how often a row is rewritten.
     pub(super) fn merge_tiny_files(&mut self, target_bytes: u64) -> Result<()> {
         let class = |file: &DataFile, _| {
-            (file.file_size_in_bytes < TINY_FILE_BYTES.min(target_bytes / 4))
-                .then(|| file.record_count.max(1).ilog(MIN_TINY_FILES as u64))
+            if file.file_size_in_bytes < TINY_FILE_BYTES.min(target_bytes / 4) {
+                Some(file.record_count.max(1).ilog(MIN_TINY_FILES as u64))
+            } else {
+                None
+            }
         };
         self.rewrite(class, |count, _| count >= MIN_TINY_FILES, target_bytes, || false).map(drop)
     }
@@ -95,7 +101,9 @@ impl Table {
         let mut groups: Vec<_> =
             groups.into_values().flat_map(|entries| self.split_by_age(entries)).collect();
         groups.retain(|entries| is_due(entries.len(), has_deletes(entries[0])));
-        let (mut compaction, mut rewrites, mut input_bytes) = (Compaction::default(), Vec::new(), 0);
+        let mut compaction = Compaction::default();
+        let mut rewrites = Vec::new();
+        let mut input_bytes = 0;
         for entries in groups {
             let mut output = DataWriter::new(self, &file_layout, target_bytes);
             output.commit_times =
@@ -129,7 +137,9 @@ impl Table {
         rewrites: &[Rewrite],
         compaction: &mut Compaction,
     ) -> Result<()> {
-        let (mut is_valid, mut removed_files, mut attempts) = (Vec::new(), 0, 0);
+        let mut is_valid = Vec::new();
+        let mut removed_files = 0;
+        let mut attempts = 0;
         self.commit_snapshot(|table| {
             attempts += 1;
             let files = table.live_files()?;
@@ -157,7 +167,7 @@ impl Table {
             let delete_files = files.deletes.iter().map(|entry| &entry.file.file_path);
             transaction.removed.extend(delete_files.filter(|uri| !needed.contains(uri.as_str())).cloned());
             removed_files = transaction.removed.len() as u64;
-            Ok((removed_files > 0).then_some(transaction))
+            Ok(if removed_files > 0 { Some(transaction) } else { None })
         })?;
         compaction.removed_files += removed_files;
         for (rewrite, is_valid) in rewrites.iter().zip(is_valid) {

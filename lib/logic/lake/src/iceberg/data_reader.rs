@@ -57,7 +57,8 @@ impl Source {
             Self::Nested(assembler) => assembler,
         };
         let batches = decoders.iter_mut().map(|decoder| decoder.read(rows));
-        let (mut batches, mut json) = (batches.collect::<parquet::errors::Result<Vec<_>>>()?, Vec::new());
+        let mut batches = batches.collect::<parquet::errors::Result<Vec<_>>>()?;
+        let mut json = Vec::new();
         let assemble = |_| {
             json.clear();
             assembler.write(&mut batches, &mut json)?;
@@ -83,7 +84,8 @@ impl<'a> DataReader<'a> {
     /// Reads the footer, and checks the row count.
     pub(super) fn open(io: &'a FileIo, file: &'a DataFile) -> Result<Self> {
         Self::check_format(file)?;
-        let (uri, size) = (&file.file_path, file.file_size_in_bytes);
+        let uri = &file.file_path;
+        let size = file.file_size_in_bytes;
         let read_footer = |length: u64| -> Result<_> {
             Ok(crate::footer::parse_footer(&io.read_range(uri, size.saturating_sub(length)..size)?))
         };
@@ -122,7 +124,10 @@ impl<'a> DataReader<'a> {
     pub(super) fn column_with_id(&self, field_id: i32) -> Option<usize> {
         let stored = self.root().child_for(field_id, &NameMapping::default())?;
         let is_flat = stored.node.is_primitive() && !stored.is_repeated();
-        is_flat.then(|| self.add_source(Source::Primitive((stored.column, Type::String))))
+        if !is_flat {
+            return None;
+        }
+        Some(self.add_source(Source::Primitive((stored.column, Type::String))))
     }
 
     /// Returns the handle by which [`Self::for_each_row`] reads a top-level field; `None` if all its values
@@ -133,8 +138,13 @@ impl<'a> DataReader<'a> {
             Some(stored) if field.field_type.is_nested() => {
                 Assembler::new(field, stored, &mapping).map(Source::Nested)
             }
-            Some(stored) => (stored.node.is_primitive() && !stored.is_repeated())
-                .then(|| Source::Primitive((stored.column, field.field_type.clone()))),
+            Some(stored) => {
+                if stored.node.is_primitive() && !stored.is_repeated() {
+                    Some(Source::Primitive((stored.column, field.field_type.clone())))
+                } else {
+                    None
+                }
+            }
             None => match self.file.identity_value(field.id, metadata) {
                 Some(value) => to_cell(value.clone(), &field.field_type).map(Source::Constant),
                 None => return Ok(None),
@@ -159,7 +169,8 @@ impl<'a> DataReader<'a> {
         else {
             return Vec::new();
         };
-        let (mut position, mut excluded) = (0, Vec::new());
+        let mut position = 0;
+        let mut excluded = Vec::new();
         for group in self.footer.row_groups().iter().filter(|group| group.num_rows() > 0) {
             let statistics =
                 group.column(*column).statistics().filter(|statistics| !statistics.is_min_max_deprecated());
@@ -187,7 +198,8 @@ impl<'a> DataReader<'a> {
             .iter()
             .map(|handle| handle.map(|index| Rc::clone(&self.sources.borrow()[index])))
             .collect();
-        let (mut position, mut row) = (0, vec![Cell::Null; columns.len()]);
+        let mut position = 0;
+        let mut row = vec![Cell::Null; columns.len()];
         for (group, rows) in self.footer.row_groups().iter().zip(self.row_group_sizes()) {
             let end = position + rows;
             if !is_wanted(position..end) {

@@ -180,7 +180,7 @@ impl DataWriter {
         let Some((index, thread)) = self.background_write.take() else { return Ok(()) };
         let buffer = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         // With many partitions, each would end up with a buffer of the largest size.
-        self.spare_buffer = (self.partitions.len() <= 4).then_some(buffer);
+        self.spare_buffer = if self.partitions.len() <= 4 { Some(buffer) } else { None };
         let partition = &mut self.partitions[index];
         let file_bytes = partition.file.as_deref().map_or(0, |file| lock(file).writer.bytes_written() as u64);
         self.written_bytes += file_bytes - std::mem::replace(&mut partition.written_bytes, file_bytes);
@@ -214,7 +214,9 @@ impl DataWriter {
 
     fn finish_partitions(&mut self) -> Result<()> {
         self.join_background_write()?;
-        (0..self.partitions.len()).try_for_each(|index| self.finish_partition(index))?;
+        for index in 0..self.partitions.len() {
+            self.finish_partition(index)?;
+        }
         self.partitions.clear();
         self.index_by_key.clear();
         Ok(())

@@ -77,7 +77,8 @@ impl<'a> DeleteIndex<'a> {
 
     /// Returns the positions of a data file's deleted rows, in ascending order.
     pub(super) fn positions(&self, io: &FileIo, data: &'a ManifestEntry) -> Result<Vec<u64>> {
-        let (uri, mut positions) = (&data.file.file_path, Vec::new());
+        let uri = &data.file.file_path;
+        let mut positions = Vec::new();
         for entry in self.own_files(data) {
             positions.extend(read_positions(io, &entry.file)?.remove(uri).unwrap_or_default());
         }

@@ -40,7 +40,9 @@ impl TableDefinition<'_> {
             field.required = schema.identifier_field_ids.contains(&field.id);
         }
         let mut fields = partition_fields(&schema, self.partitioning)?;
-        (1000..).zip(&mut fields).for_each(|(id, field)| field.field_id = id);
+        for (id, field) in (1000..).zip(&mut fields) {
+            field.field_id = id;
+        }
         Ok((schema, PartitionSpec { spec_id: 0, fields }))
     }
 }
@@ -188,7 +190,8 @@ pub(super) fn widened(
         let is_source = |source_id| layout.schema.path_to(source_id).is_some_and(|path| path[0].id == id);
         key_ids.contains(&id) || partition_fields().any(|partition| is_source(partition.source_id))
     };
-    let (mut fitting_types, mut values) = (source_types.clone(), HashMap::new());
+    let mut fitting_types = source_types.clone();
+    let mut values = HashMap::new();
     fitting_types.observe_row(row);
     // An invalid row is reported when it is written.
     let _ = ndjson::for_each_field(row, |name, value| _ = values.insert(name.decode(), value));
@@ -261,7 +264,9 @@ fn fit_value(
             Value::Null => false,
             _ => !source_types.has_logical_type(&column.name),
         };
-    let plain = || is_from_source.then(|| Field { required: field.required, ..new_field(0, column) });
+    let plain = || {
+        if is_from_source { Some(Field { required: field.required, ..new_field(0, column) }) } else { None }
+    };
     let Some(wider) =
         logical_type::widened(field, value, source_types.logical_field(&column.name)).or_else(plain)
     else {

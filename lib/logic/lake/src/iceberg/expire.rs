@@ -75,7 +75,8 @@ impl Table {
         for snapshot in &self.metadata().snapshots {
             self.collect_files(snapshot, &mut retained, &mut drop)?;
         }
-        let (mut seen, mut unused) = (retained.clone(), Vec::new());
+        let mut seen = retained.clone();
+        let mut unused = Vec::new();
         for snapshot in &expired {
             // Another expiry may have removed it already; whatever it leaves becomes an orphan.
             if self.io().find(&snapshot.manifest_list)?.is_some() {
@@ -107,7 +108,9 @@ impl Table {
                 }
             }
         }
-        unused.iter().try_for_each(|uri| self.io().remove(uri))?;
+        for uri in unused.iter() {
+            self.io().remove(uri)?;
+        }
         let old_versions = self.catalog.backend.remove_old_versions(&self.version, now_ms - ORPHAN_AGE_MS)?;
         let files = unused.len() as u64 + old_versions;
         Ok(Expiration { snapshots: expired.len() as u64, files, unknown_files })

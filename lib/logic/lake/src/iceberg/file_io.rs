@@ -66,7 +66,7 @@ impl FileIo {
     }
 
     fn open_store(&self, url: &str, grant: Option<&S3Grant>) -> Result<Store> {
-        let options = url.starts_with("s3:").then(|| (self.s3_lookup)(grant)).transpose()?;
+        let options = if url.starts_with("s3:") { Some((self.s3_lookup)(grant)?) } else { None };
         Ok(Store::from_url(url, options)?)
     }
 
@@ -142,11 +142,16 @@ impl FileIo {
 
 /// Returns `file:///PATH` or `s3://BUCKET/KEY` for any spelling that engines write.
 pub(super) fn normalize(uri: &str) -> Result<String> {
-    let url = match uri.split_once(':') {
-        _ if uri.starts_with('/') => format!("file://{uri}"),
-        Some(("file", path)) if path.starts_with('/') => format!("file:///{}", path.trim_start_matches('/')),
-        Some(("s3" | "s3a" | "s3n", path)) if path.starts_with("//") => format!("s3:{path}"),
-        _ => return Err(unsupported(format!("{uri} is neither a local file nor in S3")).into()),
+    let url = if uri.starts_with('/') {
+        format!("file://{uri}")
+    } else {
+        match uri.split_once(':') {
+            Some(("file", path)) if path.starts_with('/') => {
+                format!("file:///{}", path.trim_start_matches('/'))
+            }
+            Some(("s3" | "s3a" | "s3n", path)) if path.starts_with("//") => format!("s3:{path}"),
+            _ => return Err(unsupported(format!("{uri} is neither a local file nor in S3")).into()),
+        }
     };
     if url.split('/').any(|component| component == "..") {
         return Err(unsupported(format!("{uri} contains `..`")).into());

@@ -40,7 +40,8 @@ impl Table {
         range: Option<&RowRange>,
         mut on_row: impl FnMut(&[u8]),
     ) -> Result<()> {
-        let (fields, mut row) = (self.readable_schema()?.fields, Vec::new());
+        let fields = self.readable_schema()?.fields;
+        let mut row = Vec::new();
         let index = range.and_then(|range| fields.iter().position(|field| field.name == range.column));
         let [after, until] =
             range.map_or_default(|range| range.bounds.each_ref().map(|text| to_literal(text.as_ref()?)));

@@ -109,7 +109,8 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let is_excluded = |lower: &Literal, upper: &Literal| !self.has_key_between(Some(lower), Some(upper));
         let excluded = columns[0].map_or_default(|first| reader.excluded_groups(first, is_excluded));
-        let (mut matches, mut values) = (Vec::new(), Vec::new());
+        let mut matches = Vec::new();
+        let mut values = Vec::new();
         reader.for_each_row(
             &columns,
             |group| excluded.binary_search(&group.start).is_err(),
@@ -143,7 +144,8 @@ impl<'t, 'k> KeySearch<'t, 'k> {
 
     /// Returns the values that the matching rows of the table have in other fields.
     pub(super) fn find_values(&self, fields: &[Field]) -> Result<Vec<(Match, Key)>> {
-        let (files, mut found) = (self.table.live_files()?, Vec::new());
+        let files = self.table.live_files()?;
+        let mut found = Vec::new();
         let delete_index = DeleteIndex::new(&files.deletes)?;
         for entry in &files.data {
             let mut matches = self.find(entry, &delete_index)?.into_iter().peekable();

@@ -37,7 +37,10 @@ pub fn column_type(field: &Field) -> Option<ColumnType> {
             let children = field.field_type.children();
             let is_supported =
                 !children.is_empty() && children.iter().all(|child| column_type(child).is_some());
-            is_supported.then_some(ColumnType::Json)?
+            if !is_supported {
+                return None;
+            }
+            ColumnType::Json
         }
         Type::Other(_) => return None,
     })
@@ -53,7 +56,7 @@ pub(super) fn new_field(id: i32, column: &Column) -> Field {
         ColumnType::Timestamp => Type::Timestamptz,
         ColumnType::Date => Type::Date,
     };
-    let doc = (column.data_type == ColumnType::Json).then(|| JSON_DOC.to_owned());
+    let doc = if column.data_type == ColumnType::Json { Some(JSON_DOC.to_owned()) } else { None };
     Field { doc, ..Field::new(id, &column.name, field_type) }
 }
 
@@ -83,7 +86,8 @@ struct PartitionSource {
 
 impl Layout {
     pub(super) fn new(schema: crate::iceberg_spec::Schema, spec: PartitionSpec) -> Result<Self> {
-        let (mut fields, mut columns) = (Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut columns = Vec::new();
         for field in &schema.fields {
             match column_type(field) {
                 Some(data_type) => {
@@ -161,7 +165,8 @@ impl Layout {
         index: usize,
         value: Value<'a>,
     ) -> std::result::Result<Cell<'a>, String> {
-        let (mut cell, field) = (Cell::from_json(value, self.column_type(index))?, &self.fields[index]);
+        let mut cell = Cell::from_json(value, self.column_type(index))?;
+        let field = &self.fields[index];
         if cell != Cell::Null && has_text_form(&field.field_type) {
             constrain(&mut cell, field)?;
         }

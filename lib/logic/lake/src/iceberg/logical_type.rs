@@ -34,7 +34,7 @@ pub(crate) fn declared_field(name: &str, declared: &Json) -> Field {
         }
         (_, Some((kind, Json::Object(members)))) if kind == "struct" && !members.is_empty() => {
             let members: Vec<_> = members.iter().map(|(name, member)| declared_field(name, member)).collect();
-            has_valid_names(&members).then_some(Type::Struct(members))
+            if has_valid_names(&members) { Some(Type::Struct(members)) } else { None }
         }
         _ => None,
     };
@@ -65,7 +65,7 @@ pub(crate) fn can_store(declared: &Field, value: Value) -> bool {
 pub(super) fn widened(field: &Field, value: Value, declared: Option<&Field>) -> Option<Field> {
     let mut wider = field.clone();
     widen(&mut wider, value, declared);
-    validate(&wider, value).is_ok().then_some(wider)
+    if validate(&wider, value).is_ok() { Some(wider) } else { None }
 }
 
 fn widen(field: &mut Field, value: Value, declared: Option<&Field>) {
@@ -85,11 +85,15 @@ fn widen(field: &mut Field, value: Value, declared: Option<&Field>) {
         }
         Type::List(element) => {
             let items = parse::items(value).unwrap_or_default();
-            items.into_iter().for_each(|item| widen(element, item, declared_child("element")));
+            for item in items {
+                widen(element, item, declared_child("element"));
+            }
         }
         Type::Map(pair) => {
             let entries = parse::fields(value).unwrap_or_default();
-            entries.into_iter().for_each(|(_, item)| widen(&mut pair[1], item, declared_child("value")));
+            for (_, item) in entries {
+                widen(&mut pair[1], item, declared_child("value"));
+            }
         }
         _ => widen_number(field, value, declared),
     }

@@ -38,7 +38,8 @@ impl Projection<'_> {
     ) -> Result<()> {
         let metadata = self.table.metadata();
         let columns = self.layout.fields.iter().map(|field| reader.column(field, metadata));
-        let (mut columns, mut replaced) = (columns.collect::<Result<Vec<_>>>()?, Vec::new());
+        let mut columns = columns.collect::<Result<Vec<_>>>()?;
+        let mut replaced = Vec::new();
         for (index, stored) in self.replaced {
             // After a rollback, another engine may have written the new field already.
             if columns[*index].is_none() {
@@ -65,10 +66,8 @@ impl Projection<'_> {
         index: usize,
         range: &mut NumberRange,
     ) -> Result<()> {
-        let (reader, field) = (
-            DataReader::open(self.table.io(), file)?,
-            self.replaced.get(&index).unwrap_or(&self.layout.fields[index]),
-        );
+        let reader = DataReader::open(self.table.io(), file)?;
+        let field = self.replaced.get(&index).unwrap_or(&self.layout.fields[index]);
         let stored_type = column_type(field).unwrap_or(ColumnType::Json);
         reader.for_each_row(
             &[reader.column(field, self.table.metadata())?],
@@ -155,7 +154,8 @@ impl Merge<'_> {
         rows.sort_unstable_by_key(|(key, _, _)| *key);
         let mut base_rows =
             rows.iter().filter_map(|(_, row, _)| Some((&row.inherited.as_ref()?.1, None))).collect();
-        let (mut output, files) = (DataWriter::new(table, layout, self.target_bytes), table.live_files()?);
+        let mut output = DataWriter::new(table, layout, self.target_bytes);
+        let files = table.live_files()?;
         if self.changes.is_reset {
             let uris = files.data.iter().chain(&files.deletes).map(|entry| entry.file.file_path.clone());
             merged.transaction.removed.extend(uris);
@@ -171,9 +171,13 @@ impl Merge<'_> {
             cells.resize(layout.fields.len(), Cell::Null);
             if let Some((indices, base_key)) = &row.inherited {
                 let base = base_rows[base_key].as_ref().ok_or_else(conflict)?;
-                indices.iter().for_each(|index| cells[*index] = borrowed(&base[*index]));
+                for index in indices.iter() {
+                    cells[*index] = borrowed(&base[*index]);
+                }
             }
-            if let Some((cell, version)) = cells.last_mut().zip(version.as_deref()).filter(|_| has_versions) {
+            if let Some((cell, version)) = cells.last_mut().zip(version.as_deref())
+                && has_versions
+            {
                 *cell = Cell::Text(version.into());
             }
             push_complete(layout, &cells, &mut output)?;
@@ -260,7 +264,9 @@ impl Merge<'_> {
                 &DataReader::open(self.projection.table.io(), file)?,
                 |_| true,
                 |position, version| {
-                    positions.extend(self.changes.is_truncated(version).then_some(position));
+                    if self.changes.is_truncated(version) {
+                        positions.push(position);
+                    }
                 },
             )?;
         }
@@ -275,7 +281,8 @@ impl Merge<'_> {
         rows.sort_unstable_by_key(|row| row.position);
         let positions: Vec<_> = rows.iter().map(|row| row.position).collect();
         let reader = DataReader::open(self.projection.table.io(), file)?;
-        let (is_wanted, mut rows) = (|position| positions.binary_search(&position).is_ok(), rows.into_iter());
+        let is_wanted = |position| positions.binary_search(&position).is_ok();
+        let mut rows = rows.into_iter();
         self.projection.read(
             &reader,
             |group| overlaps(&positions, &group),

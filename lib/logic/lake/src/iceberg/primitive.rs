@@ -133,7 +133,8 @@ mod tests {
             .chain([f32::MAX, 1e-45, 7.038_531e-26].map(|value| (Cell::Double(value.into()), Type::Float)))
             .chain([(Cell::Decimal(1 - 10_i128.pow(38)), Type::Decimal { precision: 38, scale: 38 })]);
         for (cell, field_type) in cells {
-            let (field, mut json) = (Field::new(1, "a", field_type), Vec::new());
+            let field = Field::new(1, "a", field_type);
+            let mut json = Vec::new();
             write_json(&cell, &field, &mut json).unwrap();
             let parsed = parse::document(&json, |value| Ok(format!("{:?}", parse_json(value, &field))));
             assert_eq!(parsed.unwrap(), format!("Ok({cell:?})"), "{}", String::from_utf8_lossy(&json));

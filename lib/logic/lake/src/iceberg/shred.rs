@@ -22,15 +22,16 @@ pub(super) fn validate(field: &Field, value: Value) -> Result {
 pub(super) fn push_row(fields: &[Field], cells: &[Cell], buffer: &mut RowGroupBuffer) -> Result {
     buffer.rows += 1;
     let mut shredder = Shredder { buffer: Some(buffer), column: 0 };
-    fields.iter().zip(cells).try_for_each(|(field, cell)| {
+    for (field, cell) in fields.iter().zip(cells) {
         match cell {
             Cell::Text(json) if field.field_type.is_nested() => {
                 parse::document(json.as_bytes(), |value| shredder.value(field, value, Levels::default()))
             }
             _ => shredder.cell(field, cell, Levels::default()),
         }
-        .map_err(|error| error.in_field(&field.name))
-    })
+        .map_err(|error| error.in_field(&field.name))?;
+    }
+    Ok(())
 }
 
 /// Passes the key of a map entry to `visit`. JSON has only strings as keys, so another key is its JSON text.
@@ -75,8 +76,10 @@ impl Shredder<'_> {
     fn value(&mut self, field: &Field, value: Value, parent: Levels) -> Result {
         let levels = Levels { definition: parent.definition + i16::from(!field.required), ..parent };
         let first_column = self.column;
+        if matches!(value, Value::Null | Value::Missing) {
+            return self.cell(field, &Cell::Null, parent);
+        }
         match &field.field_type {
-            _ if matches!(value, Value::Null | Value::Missing) => self.cell(field, &Cell::Null, parent),
             Type::Struct(members) => self.members(members, value, levels),
             Type::List(element) => {
                 let items = parse::items(value)?;
@@ -89,7 +92,8 @@ impl Shredder<'_> {
                 })
             }
             Type::Map(pair) => {
-                let (entries, mut names) = (entries(value)?, HashSet::new());
+                let entries = entries(value)?;
+                let mut names = HashSet::new();
                 if entries.is_empty() {
                     self.absent(field, levels);
                 }
@@ -120,9 +124,10 @@ impl Shredder<'_> {
                 None => return Err(ValueError::new("no such field").in_field(&name)),
             }
         }
-        members.iter().zip(values).try_for_each(|(member, value)| {
-            self.value(member, value, levels).map_err(|error| error.in_field(&member.name))
-        })
+        for (member, value) in members.iter().zip(values) {
+            self.value(member, value, levels).map_err(|error| error.in_field(&member.name))?;
+        }
+        Ok(())
     }
 
     /// Appends a null, or the value of a primitive field.

@@ -76,7 +76,7 @@ impl State {
         updates.retain(|key, value| stored.get(key) != Some(value));
         let is_stale = |key: &&String| is_state_key(key) && !self.values.contains_key(*key);
         let removals: Vec<_> = stored.keys().filter(is_stale).cloned().collect();
-        let set = (!updates.is_empty()).then_some(Update::SetProperties { updates });
+        let set = if updates.is_empty() { None } else { Some(Update::SetProperties { updates }) };
         set.into_iter()
             .chain((!removals.is_empty()).then_some(Update::RemoveProperties { removals }))
             .collect()
@@ -131,8 +131,11 @@ impl Table {
         let is_known = restored.is_some();
         let mut values = restored.unwrap_or_else(|| properties.clone());
         for (key, value) in &properties {
-            let input =
-                key.strip_prefix(OFFSETS_PREFIX).filter(|_| !is_known || values.get(key) != Some(value));
+            let input = if !is_known || values.get(key) != Some(value) {
+                key.strip_prefix(OFFSETS_PREFIX)
+            } else {
+                None
+            };
             if let Some(input) = input {
                 values.insert(format!("{LOST_PREFIX}{input}"), value.clone());
             } else if key.starts_with(LOST_PREFIX)

@@ -49,13 +49,16 @@ impl Fixture {
     /// Commits rows as the input `input`.
     fn load(&self, input: &str, rows: &[&str]) -> Committed {
         let mut writer = self.writer();
-        rows.iter().for_each(|row| writer.push(row.as_bytes()).unwrap().unwrap());
+        for row in rows.iter() {
+            writer.push(row.as_bytes()).unwrap().unwrap();
+        }
         writer.commit(offsets(input, 1)).unwrap()
     }
 
     /// Returns the live rows, sorted, with their cells separated by blanks.
     fn rows(&self) -> Vec<String> {
-        let (table, mut rows) = (self.table(), Vec::new());
+        let table = self.table();
+        let mut rows = Vec::new();
         for scan in table.scan().unwrap() {
             let reader = DataReader::open(table.io(), &scan.file).unwrap();
             let fields = &table.metadata().schema().fields;
@@ -105,7 +108,8 @@ fn offsets(input: &str, to: u64) -> BTreeMap<String, CommittedOffsets> {
 
 /// Writes a row, or deletes the one with the key `id`. `base` is the key of the row that has its note.
 fn write(writer: &mut TableWriter, id: u32, version: u32, row: Option<&str>, base: Option<u32>) {
-    let (key, version) = (key(writer, id), Some(version.to_string()));
+    let key = key(writer, id);
+    let version = Some(version.to_string());
     let base = base.map(|id| (self::key(writer, id), vec!["note".to_owned()]));
     writer.fetch(&[key.clone(), base.clone().map_or(key.clone(), |(key, _)| key)], |_| true).unwrap();
     writer.write(vec![KeyWrite { key, version, row: row.map(Into::into), base }]).unwrap();
@@ -260,7 +264,8 @@ fn a_type_that_cannot_be_promoted_rewrites_stored_and_uncommitted_rows() {
 #[test]
 fn a_writer_whose_column_was_replaced_does_not_commit() {
     let lake = Fixture::new(r#"{"n":"int"}"#, &[], &[]);
-    let (mut stale, mut widening) = (lake.writer(), lake.writer());
+    let mut stale = lake.writer();
+    let mut widening = lake.writer();
     stale.push(br#"{"n":1}"#).unwrap().unwrap();
     widening.widen(&schema(r#"{"n":"string"}"#), &SourceTypes::default()).unwrap().unwrap();
     widening.commit(offsets("a", 1)).unwrap();
@@ -272,7 +277,8 @@ fn compaction_does_not_bring_back_a_row_that_was_deleted_meanwhile() {
     let lake = Fixture::new(r#"{"id":"int","p":"int"}"#, &["id"], &["p"]);
     lake.load("a", &[r#"{"id":1,"p":1}"#, r#"{"id":2,"p":1}"#, r#"{"id":3,"p":2}"#]);
     lake.load("b", &[r#"{"id":4,"p":1}"#, r#"{"id":5,"p":2}"#]);
-    let (mut stale, mut writer) = (lake.table(), lake.writer());
+    let mut stale = lake.table();
+    let mut writer = lake.writer();
     write(&mut writer, 1, 1, None, None);
     writer.commit(offsets("c", 1)).unwrap();
     let first = stale.compact(TARGET_BYTES, || false).unwrap();
@@ -306,7 +312,8 @@ fn expiry_removes_replaced_files_at_once_and_orphans_only_when_they_are_old() {
 fn expiry_keeps_the_files_of_other_tables_and_those_whose_table_is_unknown() {
     let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
     lake.load("a", &[r#"{"a":1}"#]);
-    let (table, uuid) = (lake.table(), lake.table().metadata().table_uuid.clone());
+    let table = lake.table();
+    let uuid = lake.table().metadata().table_uuid.clone();
     let unmarked = || table.file_name().split_once('-').unwrap().1.to_owned();
     let marked = |uuid, namespace, name| file_name::Owner::new(uuid, namespace, name).file_name();
     let metadata = |uuid: &str| format!(r#"{{"format-version":2,"table-uuid":"{uuid}"}}"#);
@@ -320,7 +327,9 @@ fn expiry_keeps_the_files_of_other_tables_and_those_whose_table_is_unknown() {
         (format!("metadata/00002-{}.metadata.json", unmarked()), metadata(&uuid), false),
     ];
     let directory = lake.directory.path().join("t");
-    files.iter().for_each(|(name, content, _)| std::fs::write(directory.join(name), content).unwrap());
+    for (name, content, _) in files.iter() {
+        std::fs::write(directory.join(name), content).unwrap();
+    }
     assert_eq!(lake.table().expire(None, now_ms() + 4 * DAY_MS).unwrap().unknown_files, 3);
     for (name, _, is_kept) in &files {
         assert_eq!(directory.join(name).exists(), *is_kept, "{name}");
@@ -336,7 +345,9 @@ fn expiry_removes_a_young_manifest_only_if_no_commit_can_name_it() {
     let overtaken = manifest();
     lake.load("a", &[r#"{"a":1}"#]);
     let files = [overtaken, manifest()];
-    files.iter().for_each(|file| std::fs::write(file, "").unwrap());
+    for file in files.iter() {
+        std::fs::write(file, "").unwrap();
+    }
     lake.table().expire(None, now_ms()).unwrap();
     assert_eq!((files.map(|file| file.exists()), lake.rows().len()), ([false, true], 1));
 }

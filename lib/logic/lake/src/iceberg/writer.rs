@@ -104,7 +104,8 @@ impl TableWriter {
     /// Fails if the table cannot be written, or has another key.
     pub fn new(table: Table, key: &[String], partitioning: &[Partition], target_bytes: u64) -> Result<Self> {
         table.check_writable()?;
-        let (metadata, schema) = (table.metadata(), table.metadata().schema());
+        let metadata = table.metadata();
+        let schema = table.metadata().schema();
         let layout = Arc::new(Layout::new(schema.clone(), evolution::spec_for(metadata, partitioning)?)?);
         let names = |ids: &[i32]| {
             ids.iter().map(|id| Some(schema.field(*id)?.name.clone())).collect::<Option<Vec<_>>>()
@@ -126,8 +127,11 @@ impl TableWriter {
         let chosen =
             [key, &table_key, &stored_key].into_iter().find(|key| !key.is_empty()).unwrap_or_default();
         let key_ids = evolution::loose_key_field_ids(schema, chosen)?;
-        let key_property = (table_key.is_empty() && chosen != stored_key)
-            .then(|| (KEY_PROPERTY.to_owned(), Some(serde_json::Value::from(&key_ids[..]).to_string())));
+        let key_property = if table_key.is_empty() && chosen != stored_key {
+            Some((KEY_PROPERTY.to_owned(), Some(serde_json::Value::from(&key_ids[..]).to_string())))
+        } else {
+            None
+        };
         let state = table.state()?;
         Ok(Self {
             offsets: state.offsets(OFFSETS_PREFIX)?,
@@ -318,7 +322,9 @@ impl TableWriter {
             [(&stored, replaced_fields(&self.base_schema, &self.layout)), (&self.staged, HashMap::new())]
         {
             let projection = Projection { table: &self.table, layout: &self.layout, replaced: &replaced };
-            files.iter().try_for_each(|file| projection.observe_numbers(file, index, &mut range))?;
+            for file in files.iter() {
+                projection.observe_numbers(file, index, &mut range)?;
+            }
         }
         for cell in self.changes.keys.values().filter_map(|state| state.row.as_ref()?.cells.get(index)) {
             observe_number(cell, self.layout.column_type(index), &mut range);
@@ -396,16 +402,22 @@ impl TableWriter {
         self.start_files(&layout)?;
         if !replaced.is_empty() {
             let projection = Projection { table: &self.table, layout: &layout, replaced: &replaced };
-            self.staged.iter().try_for_each(|file| projection.copy(file, &[], &mut self.appended))?;
+            for file in self.staged.iter() {
+                projection.copy(file, &[], &mut self.appended)?;
+            }
             discard(self.table.io(), &std::mem::take(&mut self.staged));
         }
         for (index, field) in &replaced {
-            let (from, to) = (self.layout.column_type(*index), layout.column_type(*index));
-            let mut cells =
+            let from = self.layout.column_type(*index);
+            let to = layout.column_type(*index);
+            let cells =
                 self.changes.keys.values_mut().filter_map(|state| state.row.as_mut()?.cells.get_mut(*index));
-            cells.try_for_each(|cell| convert(cell, &field.name, from, to))?;
+            for cell in cells {
+                convert(cell, &field.name, from, to)?;
+            }
         }
-        (self.layout, self.last_column_id) = (layout, last_column_id);
+        self.layout = layout;
+        self.last_column_id = last_column_id;
         Ok(Ok(()))
     }
 
@@ -459,19 +471,23 @@ impl TableWriter {
         let file_layout = if has_versions { with_versions(&self.layout)? } else { Arc::clone(&self.layout) };
         // From here on the files are never removed, because a commit may have named them.
         let staged = std::mem::take(&mut self.staged);
-        let (mut outcome, mut files) = (Merged::default(), Vec::new());
+        let mut outcome = Merged::default();
+        let mut files = Vec::new();
         let mut committing = self.table.copy();
         let snapshot = committing.commit_snapshot(|table| {
             let state = self.next_state(table, offsets)?;
             let mut updates = self.schema_updates(table)?;
             let projection = Projection { table, layout: &file_layout, replaced };
-            let (changes, index, target_bytes) = (&self.changes, &self.index, self.target_bytes);
+            let changes = &self.changes;
+            let index = &self.index;
+            let target_bytes = self.target_bytes;
             outcome = Merge { projection, changes, key_fields: &key_fields, index, target_bytes }.run()?;
             let mut transaction = std::mem::take(&mut outcome.transaction);
             transaction.added.extend(staged.iter().cloned());
             files = transaction.added.iter().filter(|file| file.content == Content::Data).cloned().collect();
             updates.extend(self.property_updates(table));
-            (transaction.updates, transaction.state) = (updates, state);
+            transaction.updates = updates;
+            transaction.state = state;
             Ok(Some(transaction))
         })?;
         self.table = committing;
@@ -483,7 +499,8 @@ impl TableWriter {
         self.changes_default_spec = false;
         self.replacement_keys = None;
         self.required_sequence_number = None;
-        (self.base_schema, self.base_last_column_id) = (self.layout.schema.clone(), self.last_column_id);
+        self.base_schema = self.layout.schema.clone();
+        self.base_last_column_id = self.last_column_id;
         let Merged { deleted_rows, rewritten_files, .. } = outcome;
         Ok(Committed {
             sequence_number: snapshot.sequence_number.cast_unsigned(),
@@ -495,7 +512,8 @@ impl TableWriter {
 
     /// Returns the updates that give a version of the table this writer's columns and partitioning.
     fn schema_updates(&self, table: &Table) -> Result<Vec<Update>> {
-        let (metadata, schema) = (table.metadata(), &self.layout.schema);
+        let metadata = table.metadata();
+        let schema = &self.layout.schema;
         let is_evolved = *schema != self.base_schema;
         let is_unchanged = metadata.schema().fields == self.base_schema.fields
             && metadata.last_column_id == self.base_last_column_id;
@@ -543,10 +561,12 @@ impl TableWriter {
         let stored_offsets = state.offsets(OFFSETS_PREFIX)?;
         let end = |offsets: Option<&CommittedOffsets>| offsets.map_or(0, |offsets| offsets.to);
         for (input, new) in offsets {
-            let (stored, expected, mut new) =
-                (stored_offsets.get(input), self.offsets.get(input), new.clone());
+            let stored = stored_offsets.get(input);
+            let expected = self.offsets.get(input);
+            let mut new = new.clone();
             if stored != expected && self.is_appending {
-                (new.to, new.identity.lines) = (end(stored) + new.to - end(expected), None);
+                new.to = end(stored) + new.to - end(expected);
+                new.identity.lines = None;
             } else if end(stored) < end(expected) {
                 return Err(conflict(ROLLED_BACK));
             } else if stored != expected {
@@ -556,8 +576,8 @@ impl TableWriter {
             state.values.remove(&format!("{LOST_PREFIX}{input}"));
         }
         let Some(changes) = &self.change_state else { return Ok(state) };
-        let (base, stored) =
-            (self.change_state(), state.values.insert(CHANGES.to_owned(), changes.text.clone()));
+        let base = self.change_state();
+        let stored = state.values.insert(CHANGES.to_owned(), changes.text.clone());
         if stored.as_deref() != base && !stored.is_some_and(|stored| (changes.may_replace)(base, &stored)) {
             return Err(conflict("another writer has applied a truncate or a snapshot"));
         }

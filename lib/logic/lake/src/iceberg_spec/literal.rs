@@ -57,7 +57,10 @@ impl Literal {
     /// Parses a big-endian integer in two's complement, of 1 to 16 bytes.
     pub fn unscaled(bytes: &[u8]) -> Option<i128> {
         let sign = if *bytes.first()? >= 0x80 { -1 } else { 0 };
-        (bytes.len() <= 16).then(|| bytes.iter().fold(sign, |value, byte| (value << 8) | i128::from(*byte)))
+        if bytes.len() > 16 {
+            return None;
+        }
+        Some(bytes.iter().fold(sign, |value, byte| (value << 8) | i128::from(*byte)))
     }
 }
 

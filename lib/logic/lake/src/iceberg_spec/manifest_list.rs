@@ -46,7 +46,8 @@ impl ManifestFile {
         partition_types: &[Type],
         snapshot: &Snapshot,
     ) -> Self {
-        let (mut file_counts, mut row_counts) = ([0; 3], [0; 3]);
+        let mut file_counts = [0; 3];
+        let mut row_counts = [0; 3];
         for entry in entries {
             file_counts[entry.status as usize] += 1;
             row_counts[entry.status as usize] += entry.file.record_count.cast_signed();
@@ -91,7 +92,8 @@ impl ManifestFile {
 /// Fails if the file is not a valid manifest list.
 pub fn read_manifest_list(content: &[u8]) -> Result<Vec<ManifestFile>> {
     avro::read(content, |mut manifest| {
-        let (mut file_counts, mut row_counts) = (Some([0; 3]), [0; 3]);
+        let mut file_counts = Some([0; 3]);
+        let mut row_counts = [0; 3];
         for (index, name) in COUNT_NAMES.into_iter().enumerate() {
             // Older releases of the Java library wrote the second name.
             let count = manifest.optional(&format!("{name}_files_count"))?;

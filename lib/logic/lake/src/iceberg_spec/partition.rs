@@ -160,7 +160,7 @@ fn murmur3(bytes: &[u8]) -> u32 {
 impl From<String> for Transform {
     fn from(text: String) -> Self {
         let parameter = |name: &str| {
-            let digits = text.strip_prefix(name)?.strip_prefix('[')?.strip_suffix(']')?;
+            let digits = text.strip_prefix(name)?.strip_circumfix('[', ']')?;
             digits.parse().ok().filter(|parameter| *parameter > 0)
         };
         let named = TRANSFORM_NAMES.into_iter().find(|(name, _)| *name == text).map(|(_, named)| named);

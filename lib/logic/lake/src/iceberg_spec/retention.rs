@@ -35,7 +35,9 @@ impl TableMetadata {
         let snapshots: HashMap<_, _> =
             self.snapshots.iter().map(|snapshot| (snapshot.snapshot_id, snapshot)).collect();
         let age_ms = |id: &i64| now_ms.saturating_sub(snapshots[id].timestamp_ms);
-        let (mut expiry, mut retained, mut reachable) = (Expiry::default(), HashSet::new(), HashSet::new());
+        let mut expiry = Expiry::default();
+        let mut retained = HashSet::new();
+        let mut reachable = HashSet::new();
         for (name, reference) in
             self.refs.iter().filter(|(_, head)| snapshots.contains_key(&head.snapshot_id))
         {

@@ -104,7 +104,8 @@ impl Type {
             (Self::Struct(_), Self::Struct(_))
             | (Self::List(_), Self::List(_))
             | (Self::Map(_), Self::Map(_)) => {
-                let (old, new) = (self.children(), wider.children());
+                let old = self.children();
+                let new = wider.children();
                 let is_kept = |old: &Field| {
                     new.iter().any(|new| new.id == old.id && old.field_type.is_promotable_to(&new.field_type))
                 };
@@ -123,13 +124,18 @@ impl Type {
     }
 
     fn parse_decimal(name: &str) -> Option<Self> {
-        let (precision, scale) = name.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
-        let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
-        ((1..=38).contains(&precision) && scale <= precision).then_some(Self::Decimal { precision, scale })
+        let (precision, scale) = name.strip_circumfix("decimal(", ')')?.split_once(',')?;
+        let precision = precision.trim().parse().ok()?;
+        let scale = scale.trim().parse().ok()?;
+        if (1..=38).contains(&precision) && scale <= precision {
+            Some(Self::Decimal { precision, scale })
+        } else {
+            None
+        }
     }
 
     fn parse_fixed(name: &str) -> Option<Self> {
-        let length = name.strip_prefix("fixed[")?.strip_suffix(']')?.trim().parse().ok();
+        let length = name.strip_circumfix("fixed[", ']')?.trim().parse().ok();
         length.filter(|length| *length > 0).map(Self::Fixed)
     }
 
@@ -299,7 +305,8 @@ mod tests {
 
     #[test]
     fn a_struct_may_gain_optional_members_but_lose_none() {
-        let (first, second) = (Field::new(2, "a", Type::Int), Field::new(3, "b", Type::Uuid));
+        let first = Field::new(2, "a", Type::Int);
+        let second = Field::new(3, "b", Type::Uuid);
         let old = Type::Struct(vec![first.clone()]);
         assert!(old.is_promotable_to(&Type::Struct(vec![second.clone(), Field::new(2, "c", Type::Long)])));
         assert!(!old.is_promotable_to(&Type::Struct(vec![second.clone()])));

@@ -76,7 +76,9 @@ impl TableMetadata {
     pub fn updated(&self, updates: &[Update], own_location: &str, now_ms: i64) -> Self {
         let mut next = self.clone();
         next.last_updated_ms = now_ms.max(self.last_updated_ms);
-        updates.iter().cloned().for_each(|update| next.apply(update));
+        for update in updates.iter().cloned() {
+            next.apply(update);
+        }
         next.metadata_log.push(json!({"timestamp-ms": self.last_updated_ms, "metadata-file": own_location}));
         let log_length = self.properties.get("write.metadata.previous-versions-max");
         let log_length = log_length.and_then(|length| length.parse().ok()).unwrap_or(100_usize).max(1);

@@ -161,8 +161,8 @@ impl LocalStore {
 /// hosts and in other containers may have the same one.
 pub(super) fn unique_temp_path(directory: &Path) -> PathBuf {
     static TEMP_FILE_COUNTER: AtomicU32 = AtomicU32::new(0);
-    let (since_epoch, count) =
-        (UNIX_EPOCH.elapsed().unwrap_or_default(), TEMP_FILE_COUNTER.fetch_add(1, Ordering::Relaxed));
+    let since_epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let count = TEMP_FILE_COUNTER.fetch_add(1, Ordering::Relaxed);
     directory.join(format!(".{}-{}-{count}.tmp", std::process::id(), since_epoch.as_nanos()))
 }
 
@@ -199,7 +199,8 @@ mod tests {
             let name = format!("_log/{round}");
             let outcomes = std::thread::scope(|scope| {
                 let threads = b"abcd".map(|byte| {
-                    let (store, name) = (&store, &name);
+                    let store = &store;
+                    let name = &name;
                     scope.spawn(move || (byte, store.create(name, &[byte; 1000]).unwrap()))
                 });
                 threads.map(|thread| thread.join().unwrap())

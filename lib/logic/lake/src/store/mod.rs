@@ -42,7 +42,7 @@ impl Store {
         }
         match url.strip_prefix("file:") {
             Some(path) if !path.is_empty() => {
-                let path = PathBuf::from(path.strip_prefix("//").unwrap_or(path));
+                let path = PathBuf::from(path.trim_prefix("//"));
                 Ok(Self(Backend::Local(LocalStore(path))))
             }
             _ => Err(Error::InvalidUrl(url.to_owned())),

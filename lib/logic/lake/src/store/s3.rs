@@ -51,7 +51,7 @@ impl S3Store {
             exists => exists?,
         };
         local_copy.rewind().map_err(io_error(&self.spool_dir))?;
-        Ok(exists.then_some(local_copy))
+        Ok(if exists { Some(local_copy) } else { None })
     }
 
     pub(super) fn list_names(&self, directory: &str, prefix: &str) -> Result<Vec<String>> {
@@ -71,7 +71,8 @@ impl S3Store {
 
 /// Finds the highest entry number. `next(n)` returns the first number after `n`, or 0 if there is none.
 fn search_highest_number(next: impl Fn(u64) -> Result<u64>) -> Result<u64> {
-    let (mut low, mut step) = (0, 1);
+    let mut low = 0;
+    let mut step = 1;
     // Galloping search: the step grows while entries follow, and shrinks when none does.
     loop {
         match next(low + step - 1)? {

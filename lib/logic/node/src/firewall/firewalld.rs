@@ -241,7 +241,8 @@ fn find_element(zone: &str, element: &str) -> Option<Range<usize>> {
     let non_whitespace_chars = zone.char_indices().filter(|(_, character)| !character.is_whitespace());
     let offsets: Vec<usize> =
         non_whitespace_chars.flat_map(|(offset, character)| offset..offset + character.len_utf8()).collect();
-    let (zone, element) = (strip_whitespace(zone), strip_whitespace(element));
+    let zone = strip_whitespace(zone);
+    let element = strip_whitespace(element);
     let is_inside =
         |offset: usize, open: &str, close: &str| zone[..offset].rfind(open) > zone[..offset].rfind(close);
     let mut matches = zone.match_indices(&element).map(|(offset, _)| offset);

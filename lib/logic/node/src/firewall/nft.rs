@@ -94,17 +94,20 @@ pub(super) fn check(
     let (managed_text, version) = render_managed_file(ruleset, rules, pod_cidrs);
     let is_included = ruleset.includes_managed_file();
     let is_written = is_included && machine.read_text(MANAGED_FILE)?.as_deref() == Some(&managed_text);
-    let (mut is_loaded, mut settings) = (true, Vec::new());
-    for table in managed_tables(ruleset).iter().filter(|_| machine.is_running()) {
-        // A table that is not loaded filters nothing, and the next boot loads it with the managed rules.
-        let Some(jumps) = loaded_jumps(table)? else { continue };
-        let count = ruleset
-            .blocking_chains()
-            .filter(|(family, name, ..)| format!("{family} {name}") == *table)
-            .count();
-        let state = format_state(&version, count);
-        is_loaded &= loaded_state(&jumps).as_ref() == Some(&state);
-        settings.push(DesiredEntry::setting(format!("nft {table}"), Some(&state)));
+    let mut is_loaded = true;
+    let mut settings = Vec::new();
+    if machine.is_running() {
+        for table in &managed_tables(ruleset) {
+            // A table that is not loaded filters nothing, and the next boot loads it with the managed rules.
+            let Some(jumps) = loaded_jumps(table)? else { continue };
+            let count = ruleset
+                .blocking_chains()
+                .filter(|(family, name, ..)| format!("{family} {name}") == *table)
+                .count();
+            let state = format_state(&version, count);
+            is_loaded &= loaded_state(&jumps).as_ref() == Some(&state);
+            settings.push(DesiredEntry::setting(format!("nft {table}"), Some(&state)));
+        }
     }
     if !is_written && machine.is_running() {
         let full_script =
@@ -183,9 +186,13 @@ pub(super) fn accept_rules(rule: &Rule, family: &str) -> Vec<String> {
 
 fn forward_rules(cidr: &Cidr, family: &str) -> Option<String> {
     let protocol = if cidr.family() == Family::V4 { "ip" } else { "ip6" };
-    (family == "inet" || family == protocol).then(|| {
-        format!("\t\t{protocol} saddr {cidr} accept comment \"pods\"\n\t\t{protocol} daddr {cidr} accept comment \"pods\"\n")
-    })
+    if family == "inet" || family == protocol {
+        Some(format!(
+            "\t\t{protocol} saddr {cidr} accept comment \"pods\"\n\t\t{protocol} daddr {cidr} accept comment \"pods\"\n"
+        ))
+    } else {
+        None
+    }
 }
 
 /// Returns the tables that get managed rules, each as `FAMILY NAME`.
@@ -212,7 +219,10 @@ fn run_nft(arguments: &[&str], input: &str) -> Result<process::RunOutput> {
 fn validation_error(script: &str) -> Result<Option<String>> {
     let output = run_nft(&["-c", "-f", "-"], script)?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    Ok((!output.exit.success()).then(|| stderr.lines().next().unwrap_or("no reason given").to_owned()))
+    if output.exit.success() {
+        return Ok(None);
+    }
+    Ok(Some(stderr.lines().next().unwrap_or("no reason given").to_owned()))
 }
 
 /// Describes the managed rules that are loaded in a table; `None` if there are none.
@@ -233,7 +243,10 @@ struct Jump {
 fn loaded_jumps(table: &str) -> Result<Option<Vec<Jump>>> {
     let args: Vec<&str> = ["-a", "list", "table"].into_iter().chain(table.split(' ')).collect();
     let output = run_nft(&args, "")?;
-    Ok(output.exit.success().then(|| parse_jumps(&String::from_utf8_lossy(&output.stdout))))
+    if !output.exit.success() {
+        return Ok(None);
+    }
+    Ok(Some(parse_jumps(&String::from_utf8_lossy(&output.stdout))))
 }
 
 /// Parses the jumps to managed chains from the output of `nft -a list table`.
@@ -249,7 +262,8 @@ fn parse_jumps(listing: &str) -> Vec<Jump> {
             continue;
         };
         if let Some((version, handle)) = after_comment_prefix.split_once("\" # handle ") {
-            let (handle, version) = (handle.trim().to_owned(), version.to_owned());
+            let handle = handle.trim().to_owned();
+            let version = version.to_owned();
             jumps.push(Jump { chain: chain.clone(), handle, version });
         }
     }
@@ -288,7 +302,8 @@ pub(crate) fn write_setting(machine: &Machine, table: &str, value: Option<&str>)
 
 /// Extracts the lines for one table from the managed file.
 fn table_section(text: &str, table: &str) -> String {
-    let (table_header, insert_prefix) = (format!("table {table} {{"), format!("insert rule {table} "));
+    let table_header = format!("table {table} {{");
+    let insert_prefix = format!("insert rule {table} ");
     let mut is_in_block = false;
     let lines = text.lines().filter(|line| {
         is_in_block |= *line == table_header;

@@ -71,7 +71,9 @@ impl HostFirewall {
             let range = platform.node_port_range();
             let ports = platform.open_ports().iter().map(|open| open.port);
             for ports in ports.filter(|ports| range.contains(&ports.first) && range.contains(&ports.last)) {
-                platform.port_limit(ports).into_iter().for_each(|allowed| limit("open", ports, &allowed));
+                if let Some(allowed) = platform.port_limit(ports) {
+                    limit("open", ports, &allowed);
+                }
             }
             let services = network.service_cidr.into_iter().chain(network.service_cidr6);
             firewall.service_addresses.extend(services.map(|cidr| cidr.to_string()));
@@ -127,12 +129,15 @@ impl HostFirewall {
             );
         }
         let ports = self.untracked_ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
-        for hook in ["prerouting", "output"].into_iter().filter(|_| !ports.is_empty()) {
-            let rules =
-                ["dport", "sport"].map(|field| format!("\t\ttcp {field} {{ {ports} }} notrack\n")).concat();
-            chains += &format!(
-                "\tchain untracked_{hook} {{\n\t\ttype filter hook {hook} priority -300;\n{rules}\t}}\n"
-            );
+        if !ports.is_empty() {
+            for hook in ["prerouting", "output"] {
+                let rules = ["dport", "sport"]
+                    .map(|field| format!("\t\ttcp {field} {{ {ports} }} notrack\n"))
+                    .concat();
+                chains += &format!(
+                    "\tchain untracked_{hook} {{\n\t\ttype filter hook {hook} priority -300;\n{rules}\t}}\n"
+                );
+            }
         }
         format!(
             "# Managed by Bareplane: see firewall in bareplane-platform(5).\n{}table inet bareplane_host {{\n{chains}}}\n",

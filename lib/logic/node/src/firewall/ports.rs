@@ -66,7 +66,7 @@ impl Rule {
     /// Returns the sources of one address family; `None` if the rule allows no source of that family.
     pub(crate) fn sources(&self, family: Family) -> Option<Vec<&Cidr>> {
         let sources: Vec<_> = self.source_cidrs.iter().filter(|cidr| cidr.family() == family).collect();
-        (self.source_cidrs.is_empty() || !sources.is_empty()).then_some(sources)
+        if self.source_cidrs.is_empty() || !sources.is_empty() { Some(sources) } else { None }
     }
 
     /// Formats the ports as `6443`, or as a range such as `30000-32767` with the given separator.
@@ -159,7 +159,9 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     if platform.monitoring.is_some() {
         rules.push(single_port("Zabbix agent", Protocol::Tcp, ZABBIX_AGENT_PORT, any_source()));
     }
-    rules.iter_mut().for_each(|rule| rule.limit(platform));
+    for rule in &mut rules {
+        rule.limit(platform);
+    }
     rules.extend(platform.open_ports().iter().map(|open| Rule::new("open", open.port, open.allow.clone())));
     rules
 }

@@ -81,7 +81,9 @@ fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family)
         if rule.source_cidrs.is_empty() {
             push_rule(String::new());
         }
-        sources.iter().for_each(|source| push_rule(format!(" -s {source}")));
+        for source in &sources {
+            push_rule(format!(" -s {source}"));
+        }
     }
     for cidr in pod_cidrs.iter().filter(|cidr| cidr.family() == family) {
         block_text +=

@@ -80,7 +80,8 @@ impl PackageManager {
         if !is_apt && search_path.find("dnf").is_none() {
             return Err(FailureReason::invalid("unsupported", "this host has neither apt nor dnf"));
         }
-        let (search_path, root) = (search_path.clone(), root.to_owned());
+        let search_path = search_path.clone();
+        let root = root.to_owned();
         Ok(Self { search_path, root, is_apt, deadline, environment: Vec::new(), staging_options: Vec::new() })
     }
 
@@ -256,7 +257,9 @@ impl PackageManager {
             let is_excluded =
                 |it: &Package| it.is_containerd() || KUBERNETES_PACKAGES.contains(&it.name.as_str());
             args.push("-q");
-            args.extend(packages.iter().any(is_excluded).then_some(DNF_WITHOUT_EXCLUDES));
+            if packages.iter().any(is_excluded) {
+                args.push(DNF_WITHOUT_EXCLUDES);
+            }
             // containerd.io replaces the distribution's runc.
             args.extend(containerd.map(|_| "--allowerasing"));
         }

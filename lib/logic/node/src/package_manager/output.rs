@@ -96,7 +96,7 @@ pub fn apt_simulation(text: &str, is_security_only: bool) -> Vec<PendingPackage>
     let packages = lines.filter_map(|line| {
         let (name, versions) = line.split_once(' ')?;
         let (old, new) = versions.split_once('(')?;
-        let old = old.trim().strip_prefix('[').and_then(|old| old.strip_suffix(']'));
+        let old = old.trim().strip_circumfix('[', ']');
         Some(PendingPackage::new(name, old, new.split(' ').next()?))
     });
     packages.collect()
@@ -141,7 +141,10 @@ pub(super) fn hint(stderr: &str) -> Option<&'static str> {
     }
     let unknown =
         ["Unable to locate package", "no installation candidate", "was not found", "Unable to find a match"];
-    unknown.iter().any(|message| stderr.contains(message)).then_some(
+    if !unknown.iter().any(|message| stderr.contains(message)) {
+        return None;
+    }
+    Some(
         "check that the host's repositories have this version; `apt-get update` or `dnf makecache` fetches their lists",
     )
 }
@@ -180,7 +183,7 @@ fn join<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let lines = lines.into_iter().take(MAX_CAUSES);
     let lines: Vec<_> =
         lines.map(|line| line.split_whitespace().map(without_login).collect::<Vec<_>>().join(" ")).collect();
-    (!lines.is_empty()).then(|| lines.join("; "))
+    if lines.is_empty() { None } else { Some(lines.join("; ")) }
 }
 
 #[cfg(test)]
@@ -242,10 +245,8 @@ mod tests {
 
     #[test]
     fn the_cause_is_about_the_repository_that_failed() {
-        let (warning, error) = (
-            "W: GPG error: http://b.test InRelease: NO_PUBKEY 1",
-            "E: The repository 'http://b.test InRelease' is not signed.",
-        );
+        let warning = "W: GPG error: http://b.test InRelease: NO_PUBKEY 1";
+        let error = "E: The repository 'http://b.test InRelease' is not signed.";
         let stderr =
             format!("{SANDBOX_WARNING}W: GPG error: http://c.test InRelease: old\n{warning}\n{error}\n");
         assert_eq!(cause("", &stderr), Some(format!("{warning}; {error}")));

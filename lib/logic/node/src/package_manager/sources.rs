@@ -48,7 +48,7 @@ pub fn hosts(text: &str) -> impl Iterator<Item = &str> {
             None => url.split(['/', ':']).next()?,
         };
         let is_valid = host.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:".contains(c));
-        (is_valid && !host.is_empty()).then_some(host)
+        if is_valid && !host.is_empty() { Some(host) } else { None }
     })
 }
 

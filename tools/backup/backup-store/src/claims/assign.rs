@@ -40,10 +40,13 @@ fn assign_node(api: &Api, survey: &Survey, claim: &Claim) -> Result<()> {
         .collect();
 
     let current = claim.metadata.annotations.get(BACKUP_NODE);
-    let wanted = match current {
-        _ if nodes.len() < 2 => None,
-        Some(node) if nodes.contains(node) => Some(node),
-        _ => nodes.first().copied(),
+    let wanted = if nodes.len() < 2 {
+        None
+    } else {
+        match current {
+            Some(node) if nodes.contains(node) => Some(node),
+            _ => nodes.first().copied(),
+        }
     };
     if wanted == current {
         return Ok(());

@@ -169,8 +169,13 @@ pub(crate) fn hold(api: &Api, claims: &[ClaimName], phase: HoldPhase, image: &st
 
     // The machine that ran the pods of a lost volume is gone, and cannot confirm that they have stopped.
     let grace_period_s = if phase == HoldPhase::Lost { Some(0) } else { None };
-    claims.iter().try_for_each(|claim| delete_pods(api, claim, grace_period_s).map(drop))?;
-    claims.iter().try_for_each(|claim| stop_pods(api, claim))
+    for claim in claims {
+        delete_pods(api, claim, grace_period_s).map(drop)?;
+    }
+    for claim in claims {
+        stop_pods(api, claim)?;
+    }
+    Ok(())
 }
 
 fn remember_pods(api: &Api, claim: &ClaimName, hold: &mut Hold) -> Result<()> {

@@ -63,7 +63,9 @@ pub(crate) fn list(keys: Vec<Access>, out: &mut Out) -> cli::Result {
     let stop = StopSignal::on_signals().context("catching signals")?;
     let listing = read_listing(&open(keys)?, &stop);
 
-    listing.backups.iter().try_for_each(|backup| out.emit(backup))?;
+    for backup in &listing.backups {
+        out.emit(backup)?;
+    }
     out.emit_findings(listing.findings)
 }
 

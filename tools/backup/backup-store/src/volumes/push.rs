@@ -102,7 +102,9 @@ impl Run<'_> {
         });
 
         if pods.iter().all(|work| work.sources.is_empty()) {
-            pods.iter().for_each(|work| self.delete_helper(work));
+            for work in &pods {
+                self.delete_helper(work);
+            }
             return self.publish();
         }
 

@@ -35,7 +35,8 @@ impl<'p> Attachments<'p> {
     /// Returns the identity-based policies inside the value at a JSON pointer.
     pub(crate) fn policies_below(&self, pointer: &str) -> Vec<Attached> {
         // `0` follows `/` in ASCII.
-        let (first, end) = (format!("{pointer}/"), format!("{pointer}0"));
+        let first = format!("{pointer}/");
+        let end = format!("{pointer}0");
         self.indexes_by_pointer.range(&*first..&*end).map(|(_, index)| Attached::Present(*index)).collect()
     }
 
@@ -86,6 +87,9 @@ impl<'p> Attachments<'p> {
             identity.missing_policies.sort_by(|a, b| a.arn.cmp(&b.arn));
             identity.missing_policies.dedup_by(|a, b| a.arn == b.arn);
         }
-        (!identities.is_empty()).then_some(Account { identities, is_partial: true })
+        if identities.is_empty() {
+            return None;
+        }
+        Some(Account { identities, is_partial: true })
     }
 }

@@ -48,7 +48,8 @@ struct Template<'a> {
 
 impl Template<'_> {
     fn add_resource(&mut self, id: &str, resource_type: &str, properties: &Node) {
-        let (own_policies, line) = (self.policies_of(id), properties.line);
+        let own_policies = self.policies_of(id);
+        let line = properties.line;
         let label = match resource_type {
             "AWS::Serverless::Function" | "AWS::Serverless::StateMachine" => "role of",
             "AWS::SSO::PermissionSet" => "permission set",

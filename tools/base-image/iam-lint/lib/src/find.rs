@@ -111,7 +111,8 @@ impl PolicyContext {
 
 impl PolicyFinder {
     fn report(&mut self, node: &Node, pointer: &str, reason: &str) {
-        let (pointer, message) = (pointer.to_owned(), reason.to_owned());
+        let pointer = pointer.to_owned();
+        let message = reason.to_owned();
         self.unreadable_policies.push(ValidationError { pointer, line: node.line, message });
     }
 

@@ -20,7 +20,8 @@ pub fn covers(pattern: &str, other: &str) -> bool {
 
 /// Whether some text matches both patterns, ignoring case.
 pub fn overlaps(left: &str, right: &str) -> bool {
-    let (left, right) = (left.as_bytes(), right.as_bytes());
+    let left = left.as_bytes();
+    let right = right.as_bytes();
     // Most patterns already differ before their first wildcard.
     let mut literal_pairs =
         left.iter().zip(right).take_while(|(a, b)| !matches!((a, b), (b'*' | b'?', _) | (_, b'*' | b'?')));
@@ -32,7 +33,8 @@ pub fn overlaps(left: &str, right: &str) -> bool {
     for i in (0..=left.len()).rev() {
         let next_row = row.clone();
         for j in (0..=right.len()).rev() {
-            let (a, b) = (left.get(i), right.get(j));
+            let a = left.get(i);
+            let b = right.get(j);
             row[j] = match (a, b) {
                 (None, None) => true,
                 (Some(b'*'), _) => next_row[j] || b.is_some() && row[j + 1],

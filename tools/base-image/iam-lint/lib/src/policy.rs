@@ -208,7 +208,8 @@ impl Policy {
                 message: "an identity policy must not have a Principal".to_owned(),
             }));
         }
-        let (pointer, line) = (pointer.to_owned(), document.line);
+        let pointer = pointer.to_owned();
+        let line = document.line;
         Self { pointer, line, kind, name, is_aws_managed: false, document, statements, errors }
     }
 
@@ -401,7 +402,8 @@ impl PolicyParser {
                 if is_required {
                     self.add_error(node, pointer, format!("neither {} nor {}", names[0], names[1]));
                 }
-                let (pointer, line) = (pointer.to_owned(), node.line);
+                let pointer = pointer.to_owned();
+                let line = node.line;
                 // A resource-based or trust policy applies implicitly to its own resource.
                 return PatternList { pointer, line, is_negated: false, patterns: Vec::new() };
             }
@@ -438,7 +440,8 @@ impl PolicyParser {
     fn parse_principals(&mut self, node: &Node, pointer: &str) -> Option<Vec<Principal>> {
         let (name, value) =
             ["Principal", "NotPrincipal"].iter().find_map(|name| Some((*name, node.get(name)?)))?;
-        let (is_negated, pointer) = (name == "NotPrincipal", format!("{pointer}/{name}"));
+        let is_negated = name == "NotPrincipal";
+        let pointer = format!("{pointer}/{name}");
         let branches = template::branches(value, &pointer).into_iter();
         Some(branches.flat_map(|(value, pointer)| self.parse_principal(value, pointer, is_negated)).collect())
     }
@@ -553,7 +556,7 @@ fn is_operator(operator: &str) -> bool {
         .strip_prefix("forallvalues:")
         .or_else(|| operator.strip_prefix("foranyvalue:"))
         .unwrap_or(&operator);
-    let operator = operator.strip_suffix("ifexists").unwrap_or(operator);
+    let operator = operator.trim_suffix("ifexists");
     let ordered_comparisons =
         ["equals", "notequals", "lessthan", "lessthanequals", "greaterthan", "greaterthanequals"];
     let string_comparisons =
@@ -677,8 +680,8 @@ mod tests {
             "{:?}",
             template_policy.errors
         );
-        let (allow_statement, deny_statement) =
-            (&template_policy.statements[0], &template_policy.statements[1]);
+        let allow_statement = &template_policy.statements[0];
+        let deny_statement = &template_policy.statements[1];
         assert!(allow_statement.is_allow && allow_statement.actions.matches("iam:PassRole"));
         assert_eq!(allow_statement.resources.patterns[0].text, "arn:${}:iam::${}:user/${name}");
         assert_eq!(deny_statement.pointer, "/Statement/1/Fn::If/1");

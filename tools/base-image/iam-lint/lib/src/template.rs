@@ -53,7 +53,8 @@ pub(crate) fn common_conditions(
     let Some([_, first, second]) = node.get(FN_IF).map(Node::items) else {
         return if is_no_value(node) { Vec::new() } else { parse(node) };
     };
-    let (mut conditions, others) = (common_conditions(first, parse), common_conditions(second, parse));
+    let mut conditions = common_conditions(first, parse);
+    let others = common_conditions(second, parse);
     conditions.retain_mut(|condition| {
         let other =
             others.iter().find(|other| other.operator == condition.operator && other.key == condition.key);

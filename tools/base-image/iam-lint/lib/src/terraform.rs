@@ -155,7 +155,7 @@ impl<'n> Terraform<'n> {
         };
         let own_references = references(self.expression(resource, attribute));
         let uses_each_value = own_references.clone().any(|name| name == "each.value");
-        let block = self.blocks.get(&without_indexes(&resource.address)).filter(|_| uses_each_value);
+        let block = if uses_each_value { self.blocks.get(&without_indexes(&resource.address)) } else { None };
         references(block.and_then(|block| block.get("for_each_expression"))).chain(own_references)
     }
 
@@ -213,7 +213,8 @@ fn has_true(node: &Node) -> bool {
 
 /// Removes `[0]` and `["key"]` from an address.
 fn without_indexes(address: &str) -> String {
-    let (mut plain_address, mut rest) = (String::new(), address);
+    let mut plain_address = String::new();
+    let mut rest = address;
     while let Some((name, index)) = rest.split_once('[') {
         plain_address.push_str(name);
         rest =

@@ -29,7 +29,8 @@ fn convert(node: &yaml::syntax::Node) -> Node {
 }
 
 fn convert_mapping(mapping: &yaml::syntax::Node) -> Value {
-    let (mut fields, mut merged_fields) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut merged_fields = Vec::new();
     for (key, value) in mapping.entries() {
         let value = convert(value);
         match convert(key).value {

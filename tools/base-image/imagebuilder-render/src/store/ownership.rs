@@ -55,7 +55,8 @@ impl Store {
                 resource.object.as_ref().map_or_default(|desired| parse_tags(&desired["tags"]));
             let managed_tag_keys = dropped_tags(&tags, &Tags::new());
             tags.retain(|key, value| desired_tags.get(key) != Some(value) && !managed_tag_keys.contains(key));
-            let unknown_owner = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());
+            let unknown_owner =
+                || if hash.is_none() && !has_recipe { Some("another creator".to_owned()) } else { None };
             if !has_hash_tag && let Some(owner) = foreign_owner(&tags).or_else(unknown_owner) {
                 self.owner = Some(format!("{owner}, which has {}/{name}", kind.prefix));
                 break;

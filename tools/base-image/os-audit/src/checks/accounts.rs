@@ -93,8 +93,11 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
             let primary_members =
                 accounts.users.iter().filter(|user| user.gid == shadow_group.gid).map(|user| &user.name);
             let members: Vec<_> = shadow_group.members.iter().chain(primary_members).cloned().collect();
-            let violation = (!members.is_empty())
-                .then(|| violation_at(GROUP_PATH, shadow_group.line).with_current(members.join(", ")));
+            let violation = if members.is_empty() {
+                None
+            } else {
+                Some(violation_at(GROUP_PATH, shadow_group.line).with_current(members.join(", ")))
+            };
             (GROUP_PATH, violation.into_iter().collect())
         }
         AccountCheck::SystemWithoutShell => {
@@ -135,8 +138,11 @@ fn find_duplicates(file: &str, entries: impl Iterator<Item = (String, u32)>) -> 
     let mut first_lines = BTreeMap::new();
     let as_duplicate = |(name, line): (String, u32)| {
         let first_line = *first_lines.entry(name.clone()).or_insert(line);
-        (first_line != line)
-            .then(|| violation_at(file, line).with_current(format!("{name}, as line {first_line}")))
+        if first_line == line {
+            None
+        } else {
+            Some(violation_at(file, line).with_current(format!("{name}, as line {first_line}")))
+        }
     };
     entries.filter_map(as_duplicate).collect()
 }

@@ -20,7 +20,8 @@ pub(super) fn check_pam(module: &str, forbidden: &[String], facts: &Facts) -> Re
     if entries.is_empty() {
         return Ok(vec![Outcome::not_applicable(format!("no PAM service uses {module}"))]);
     }
-    let (mut violations, mut file_lines) = (Vec::new(), BTreeMap::<_, Vec<String>>::new());
+    let mut violations = Vec::new();
+    let mut file_lines = BTreeMap::<_, Vec<String>>::new();
     for entry in &entries {
         for argument in entry.arguments.iter().filter(|argument| forbidden.contains(argument)) {
             if !file_lines.contains_key(&entry.file) {
@@ -29,11 +30,15 @@ pub(super) fn check_pam(module: &str, forbidden: &[String], facts: &Facts) -> Re
             }
             let line = file_lines[&entry.file].get(entry.line as usize - 1).map_or("", |line| line.trim());
             // os-harden edits single lines, and a continued rule may have the argument on another.
-            let remedy = words::line_contains(line, argument, Some(&entry.module)).then(|| Remedy::Word {
-                path: entry.file.clone(),
-                word: argument.clone(),
-                with: Some(entry.module.clone()),
-            });
+            let remedy = if words::line_contains(line, argument, Some(&entry.module)) {
+                Some(Remedy::Word {
+                    path: entry.file.clone(),
+                    word: argument.clone(),
+                    with: Some(entry.module.clone()),
+                })
+            } else {
+                None
+            };
             let outcome = Outcome::pass_if(false).at(&entry.file, Some(entry.line)).with_current(line);
             violations.push(outcome.with_remedy(remedy));
         }
@@ -66,7 +71,8 @@ pub(super) fn check_sudo(check: SudoCheck, facts: &Facts) -> Result<Vec<Outcome>
 /// Returns the text of sudoers, of the files that it includes and of those in sudoers.d, by path.
 fn read_sudoers_files(system: &System) -> Result<BTreeMap<String, String>, String> {
     let main_file = if system.exists("/etc/sudoers") { "/etc/sudoers" } else { "/usr/etc/sudoers" };
-    let (mut files, mut read_error) = (BTreeMap::new(), None);
+    let mut files = BTreeMap::new();
+    let mut read_error = None;
     Sudoers::parse("/", &format!("@include {main_file}\n@includedir {SUDOERS_DIR}"), &mut |include| {
         let paths = match include {
             // `%h` is the host name, which an image does not have yet.

@@ -76,7 +76,7 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         let keeps_group = !needs_group && groups.iter().any(|name| group_name(gid) == Some(name));
         let group =
             preferred_group.filter(|name| has_real_owners && !keeps_group && group_name(gid) != Some(name));
-        let change = AccessChange { mode, owner: owner.filter(|_| has_real_owners), group };
+        let change = AccessChange { mode, owner: if has_real_owners { owner } else { None }, group };
         let blocker = change.blocker(rule, &path, &resolved_path, node, facts);
         let remedy = Remedy::Access {
             path: resolved_path.clone(),
@@ -237,8 +237,8 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         .is_some_and(|text| text.lines().any(|line| hardening::words::line_contains(line, "altfiles", None)));
     let alternative =
         |path| Ok::<_, String>(facts.system.read_text(path)?.filter(|_| has_altfiles).unwrap_or_default());
-    let (extra_users, extra_groups) =
-        (parse_passwd(&alternative("/usr/lib/passwd")?), parse_group(&alternative("/usr/lib/group")?));
+    let extra_users = parse_passwd(&alternative("/usr/lib/passwd")?);
+    let extra_groups = parse_group(&alternative("/usr/lib/group")?);
     let known_uids: BTreeSet<_> = accounts.users.iter().chain(&extra_users).map(|user| user.uid).collect();
     let known_gids: BTreeSet<_> =
         accounts.groups.iter().chain(&extra_groups).map(|group| group.gid).collect();
@@ -284,8 +284,11 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
     }
     if outcomes.is_empty() {
         let lacks_file_lists = allowed_programs.as_ref().is_some_and(AllowedPrograms::lacks_file_lists);
-        let note = lacks_file_lists
-            .then(|| "no package lists its files, so names and directories decide".to_owned());
+        let note = if lacks_file_lists {
+            Some("no package lists its files, so names and directories decide".to_owned())
+        } else {
+            None
+        };
         outcomes.push(Outcome { note, ..Outcome::pass_if(true) });
     }
     Ok(outcomes)
@@ -293,7 +296,8 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
 
 fn search_violation(search: &FileSearch, path: &str, node: &Node) -> Outcome {
     let chmod = |mode: u32| {
-        let (mode, forbidden) = (format!("{mode:04o}"), Some(format!("{:04o}", node.mode & !mode)));
+        let forbidden = Some(format!("{:04o}", node.mode & !mode));
+        let mode = format!("{mode:04o}");
         Some(Remedy::Access { path: path.to_owned(), mode, owner: None, group: None, forbidden })
     };
     let (current_value, remedy) = match search {

@@ -41,8 +41,10 @@ fn module_user(name: &str, facts: &Facts) -> Option<String> {
     if let Some(line) = settings(facts, &["/etc/fstab"]).iter().find(needs_module) {
         return Some(format!("{} in /etc/fstab needs it", line.split_whitespace().nth(1)?));
     }
-    is_referenced(name, &read_live(facts, "/proc/modules"))
-        .then(|| "a disk, a mount or a socket uses it".to_owned())
+    if !is_referenced(name, &read_live(facts, "/proc/modules")) {
+        return None;
+    }
+    Some("a disk, a mount or a socket uses it".to_owned())
 }
 
 /// Whether anything but an idle module holds this one. A line of /proc/modules has the name, the size, the number of
@@ -87,7 +89,7 @@ fn service_user(unit: &str, facts: &Facts) -> Option<String> {
         }
         _ => return None,
     };
-    is_used.then(|| reason.to_owned())
+    if is_used { Some(reason.to_owned()) } else { None }
 }
 
 #[cfg(test)]

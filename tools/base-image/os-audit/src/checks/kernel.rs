@@ -21,7 +21,7 @@ pub(super) fn check_sysctl(key: &str, expected: &ValueConstraint, facts: &Facts)
         |line: &&sysctl::Assignment| line.value.as_ref().is_some_and(|value| !expected.accepts(value));
     // A boot and `sysctl --system` may end up with different values; the check fails if either is not accepted.
     let assignments = parameters.effective_assignments(key);
-    let at_boot = parameters.boot_assignment(key).filter(|_| disabled_loader.is_none());
+    let at_boot = if disabled_loader.is_none() { parameters.boot_assignment(key) } else { None };
     let mut outcome = match assignments.iter().copied().find(is_rejected).or(at_boot) {
         Some(line) => check_value(expected, line.value.as_deref(), None).at(&line.file, Some(line.line)),
         None => check_kernel_default(key, expected, facts)?,

@@ -39,7 +39,7 @@ pub(super) fn check(path: &str, options: &[String], facts: &Facts) -> Result<Out
         mounts.extend(unit);
     }
     // A later mount hides earlier ones at the same path.
-    let built_in_mount = built_in_mount(path, facts).filter(|_| !mounts.is_empty());
+    let built_in_mount = if mounts.is_empty() { None } else { built_in_mount(path, facts) };
     let Some(mount) = mounts.iter().rfind(is_at_path).or(built_in_mount.as_ref()) else {
         let Some(other_mount) = mounts.first() else {
             return Ok(Outcome::not_applicable(
@@ -63,8 +63,8 @@ pub(super) fn check(path: &str, options: &[String], facts: &Facts) -> Result<Out
         let enclosing_mounts = mounts.iter().filter(|mount| hardening::is_within(store, &mount.target));
         enclosing_mounts.max_by_key(|mount| mount.target.len()).is_some_and(|mount| is_at_path(&mount))
     };
-    if let Some(store) =
-        facts.system.pod_data.stores.iter().find(is_on_this_mount).filter(|_| !missing_options.is_empty())
+    if !missing_options.is_empty()
+        && let Some(store) = facts.system.pod_data.stores.iter().find(is_on_this_mount)
     {
         return Ok(outcome.with_note(format!("the option would also restrict the containers in {store}")));
     }

@@ -223,7 +223,8 @@ mod tests {
 
     #[test]
     fn reports_a_missing_security_suite() {
-        let (list_path, deb822_path) = ("etc/apt/sources.list", "etc/apt/sources.list.d/debian.sources");
+        let list_path = "etc/apt/sources.list";
+        let deb822_path = "etc/apt/sources.list.d/debian.sources";
         let main_source = "deb http://deb.debian.org/debian bookworm main\n";
         assert_eq!(check(list_path, main_source, AptSourceCheck::Security), [(Status::Fail, None)]);
         let with_security = format!("{main_source}deb http://security.debian.org/ bookworm-security main\n");
@@ -311,7 +312,8 @@ mod tests {
     // CISOfy/lynis#906
     #[test]
     fn exempts_unstable_but_reports_a_release_that_uses_it() {
-        let (list_path, sources_list) = ("etc/apt/sources.list", "deb http://x/debian sid main\n");
+        let list_path = "etc/apt/sources.list";
+        let sources_list = "deb http://x/debian sid main\n";
         for kind in [AptSourceCheck::Security, AptSourceCheck::OneRelease] {
             assert_eq!(check(list_path, sources_list, kind), [(Status::NotApplicable, None)]);
             let release = (DEBIAN.0, "ID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm\n");

@@ -29,7 +29,10 @@ impl AccessChange {
         node: &Node,
         facts: &Facts,
     ) -> Option<String> {
-        let accounts = facts.accounts().ok().filter(|_| facts.has_real_owners())?;
+        if !facts.has_real_owners() {
+            return None;
+        }
+        let accounts = facts.accounts().ok()?;
         let user = |id| accounts.users.iter().find(|user| user.uid == id && id != 0).map(|user| &user.name);
         let group =
             |id| accounts.groups.iter().find(|group| group.gid == id && id != 0).map(|group| &group.name);
@@ -74,8 +77,11 @@ fn home_blocker(path: &str, resolved: &str, node: &Node, facts: &Facts) -> Optio
         Some(format!("{path} is a link to a file that {} does not own", user.name))
     } else {
         // sshd and kubectl read these with the rights of the user.
-        (path.ends_with("/.ssh") || path.ends_with("/.kube/config"))
-            .then(|| format!("{} does not own it and would lose access: chown it first", user.name))
+        if path.ends_with("/.ssh") || path.ends_with("/.kube/config") {
+            Some(format!("{} does not own it and would lose access: chown it first", user.name))
+        } else {
+            None
+        }
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
     }
     let file = format!("{DISTRO_INFO_DIR}/{}.csv", os.id);
     // An ID with a slash is not a distribution name, and must not become a path on this host.
-    let host_table = (!os.id.contains('/')).then(|| fs::read_to_string(&file).ok()).flatten();
+    let host_table = if os.id.contains('/') { None } else { fs::read_to_string(&file).ok() };
     let tables: Vec<_> = facts.system.read_text(&file)?.into_iter().chain(host_table).collect();
     if tables.is_empty() {
         return Err(format!(
@@ -86,7 +86,7 @@ fn eol_dates(table: &str, codename: &str) -> Option<Vec<(String, String)>> {
     let row = rows.find(|row| row.get(series_column) == Some(&codename))?;
     let column = |name: &str| {
         let date = row.get(header.iter().position(|title| *title == name)?)?;
-        (!date.is_empty()).then(|| (name.to_owned(), (*date).to_owned()))
+        if date.is_empty() { None } else { Some((name.to_owned(), (*date).to_owned())) }
     };
     // Paid extended support (`eol-elts`, `eol-esm`) is not available to every user, so it does not count.
     Some(["eol", "eol-server", "eol-lts"].into_iter().filter_map(column).collect())

@@ -71,7 +71,8 @@ fn check_gpgcheck(repo: &Section, main: Option<&Section>, is_on_by_default: bool
     let key = if explicit_off.is_some() { "pkg_gpgcheck" } else { "gpgcheck" };
     let outcome = match inherited_flag(repo, main, key) {
         Some((is_on, (path, section))) => {
-            let note = (section.id != repo.1.id).then(|| format!("[{}] inherits this", repo.1.id));
+            let note =
+                if section.id == repo.1.id { None } else { Some(format!("[{}] inherits this", repo.1.id)) };
             Outcome { note, ..Outcome::pass_if(is_on) }
                 .at(path, section.line_of(key))
                 .with_current(format!("{key} = {}", section.get(key).unwrap_or_default()))
@@ -100,11 +101,12 @@ pub(super) fn check_apk_release(facts: &Facts) -> Result<Vec<Outcome>, String> {
         .filter(|(_, line)| !line.starts_with(['#', '@']))
         .filter_map(|(number, line)| {
             let mut segments = line.trim_end_matches('/').rsplit('/');
-            let (repository, branch) = (segments.next()?, segments.next()?);
+            let repository = segments.next()?;
+            let branch = segments.next()?;
             let is_alpine = ["main", "community", "testing"].contains(&repository)
                 && (["edge", "latest-stable"].contains(&branch) || branch.starts_with("v3."));
             let violation = Outcome::pass_if(false).at(APK_REPOSITORIES, Some(number)).with_current(branch);
-            (is_alpine && branch != own_branch).then(|| violation.with_expected(&own_branch))
+            if is_alpine && branch != own_branch { Some(violation.with_expected(&own_branch)) } else { None }
         })
         .collect();
     Ok(if violations.is_empty() {

@@ -112,7 +112,10 @@ pub(super) fn disabled_sysctl_loader(facts: &Facts) -> Result<Option<&'static st
         InitSystem::OpenRc => ("sysctl", UnitState::Disabled),
         _ => ("systemd-sysctl", UnitState::Masked),
     };
-    Ok((unit_state(&format!("{service}.service"), facts)? == disabled_state).then_some(service))
+    if unit_state(&format!("{service}.service"), facts)? != disabled_state {
+        return Ok(None);
+    }
+    Ok(Some(service))
 }
 
 fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
@@ -191,7 +194,7 @@ fn enabling_preset(unit: &str, system: &System) -> Result<Option<String>, String
                 continue;
             };
             if values::wildcard::Syntax::Glob.matches(pattern, unit) {
-                return Ok((directive == "enable").then_some(path));
+                return Ok(if directive == "enable" { Some(path) } else { None });
             }
         }
     }

@@ -98,7 +98,9 @@ mod tests {
         let facts = Facts::new(&system, SystemTime::now());
         let evaluate = |file: &str, format, section: Option<&str>, key: &str, accepted: &str| {
             let value = ValueConstraint { any_of: vec![accepted.into()], ..ValueConstraint::default() };
-            let (file, section, key) = (file.into(), section.map(str::to_owned), key.into());
+            let file = file.into();
+            let section = section.map(str::to_owned);
+            let key = key.into();
             let outcome =
                 check(&SettingRule { file, format, section, key, value }, &facts).unwrap().remove(0);
             (outcome.status, outcome.line)

@@ -87,13 +87,15 @@ fn dpkg_files(names: &BTreeSet<String>, system: &System) -> Result<Option<Vec<(S
                 .map(|path| (path.to_owned(), PRIVILEGE_BITS)),
         );
     }
-    Ok((!lists.is_empty()).then_some(files))
+    Ok(if lists.is_empty() { None } else { Some(files) })
 }
 
 /// Returns the setuid and setgid files of an apk database: `F:` is a directory, `R:` a file in it, and `a:`
 /// that file's `uid:gid:mode`.
 fn apk_files(database: &str) -> Vec<(String, u32)> {
-    let (mut files, mut directory, mut name) = (Vec::new(), "", "");
+    let mut files = Vec::new();
+    let mut directory = "";
+    let mut name = "";
     for line in database.lines() {
         match line.split_once(':') {
             Some(("F", path)) => directory = path,

@@ -42,8 +42,11 @@ pub(super) fn check(
         None => None,
     };
     let default_value = default_value.or_else(|| {
-        (!expected.forbidden_items.is_empty())
-            .then(|| weak_default_algorithms(&lowercase_keyword, daemon.version))
+        if expected.forbidden_items.is_empty() {
+            None
+        } else {
+            Some(weak_default_algorithms(&lowercase_keyword, daemon.version))
+        }
     });
     // Before OpenSSH 8.7, the older keyword switches the method on again.
     let is_overridden = lowercase_keyword == "kbdinteractiveauthentication"
@@ -54,7 +57,8 @@ pub(super) fn check(
         expected.target_value().map(|value| Remedy::Sshd { keyword: keyword.to_owned(), value, accepted });
     // os-harden edits only the default configuration, and no file overrides the command line.
     let is_option = line.is_some_and(|line| daemon.config.is_option(line));
-    let remedy = remedy.filter(|_| !is_option && sshd::CONFIG_PATHS.contains(&daemon.config.path.as_str()));
+    let remedy =
+        if !is_option && sshd::CONFIG_PATHS.contains(&daemon.config.path.as_str()) { remedy } else { None };
     let mut outcome =
         check_value(expected, line.map(|line| line.value.as_str()), default_value).with_remedy(remedy);
     if let Some(line) = line {
@@ -74,7 +78,9 @@ pub(super) fn check(
     // sshd validates the lines that an earlier one overrides, too.
     let invalid_line =
         daemon.config.directives.iter().find(|line| line.keyword == lowercase_keyword && !is_valid(line));
-    if let Some(line) = invalid_line.filter(|_| outcome.status == Status::Pass) {
+    if outcome.status == Status::Pass
+        && let Some(line) = invalid_line
+    {
         let outcome =
             Outcome::pass_if(false).at(&line.file, Some(line.line_number)).with_current(&line.value);
         return Ok(vec![
@@ -89,7 +95,10 @@ pub(super) fn check(
         .iter()
         .filter(|line| line.keyword == lowercase_keyword && !expected.accepts(&line.value));
     outcomes.extend(exceptions.filter_map(|line| {
-        let criteria = line.match_criteria.as_ref().filter(|_| !line.is_global())?;
+        if line.is_global() {
+            return None;
+        }
+        let criteria = line.match_criteria.as_ref()?;
         let warning =
             Outcome::new(Status::Warn).at(&line.file, Some(line.line_number)).with_current(&line.value);
         Some(warning.with_expected(expected.describe()).with_note(format!("this applies to: {criteria}")))

@@ -119,7 +119,11 @@ impl<'a> Session<'a> {
     pub(super) fn check_admission(&self) -> Result<Confidence, &'static str> {
         let is_listed = |keyword, is_match: &dyn Fn(&str) -> bool| {
             let lines = self.lines(keyword);
-            (!lines.is_empty()).then(|| lines.iter().flat_map(|line| line.value.split(' ')).any(is_match))
+            if lines.is_empty() {
+                None
+            } else {
+                Some(lines.iter().flat_map(|line| line.value.split(' ')).any(is_match))
+            }
         };
         let is_user = |entry: &str| {
             let (user, clients) = entry.rsplit_once('@').unwrap_or((entry, "*"));
@@ -214,7 +218,7 @@ fn example_client(pattern: &str, uses_dns: bool) -> Option<String> {
     let client = pattern.split('/').next()?.replace(['*', '?'], "1");
     let is_address = client.contains(':') || client.chars().all(|c| c.is_ascii_digit() || c == '.');
     let is_local = client.starts_with("127.") || ["::1", "localhost"].contains(&client.as_str());
-    (!client.starts_with('!') && !is_local && (is_address || uses_dns)).then_some(client)
+    if !client.starts_with('!') && !is_local && (is_address || uses_dns) { Some(client) } else { None }
 }
 
 /// Removes the device from a method such as `keyboard-interactive:pam`.

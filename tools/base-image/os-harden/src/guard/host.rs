@@ -106,9 +106,13 @@ impl<'a> Host<'a> {
     /// Returns the confidence that the account can answer a password prompt, or `None` if it cannot.
     pub(super) fn password_confidence(&self, account: &Account) -> Option<Confidence> {
         if account.has_password() {
-            (account.expiry != Expiry::Inactive).then_some(Confidence::Certain)
+            if account.expiry == Expiry::Inactive { None } else { Some(Confidence::Certain) }
         } else {
-            (account.user.uid >= 1000 && pam::has_remote_passwords(self)).then_some(Confidence::Doubtful)
+            if account.user.uid >= 1000 && pam::has_remote_passwords(self) {
+                Some(Confidence::Doubtful)
+            } else {
+                None
+            }
         }
     }
 
@@ -149,8 +153,11 @@ impl<'a> Host<'a> {
     /// Returns the file or directory for which `StrictModes` rejects a path: from the file up to the home,
     /// each must belong to the user or root, and not be group- or world-writable (`safe_path` in OpenSSH).
     pub(super) fn strict_modes_violation(&self, user: &User, path: &str) -> Option<String> {
-        let (path, home) =
-            (self.tree.resolve(path).filter(|_| self.has_real_owners())?, self.tree.resolve(&user.home));
+        if !self.has_real_owners() {
+            return None;
+        }
+        let path = self.tree.resolve(path)?;
+        let home = self.tree.resolve(&user.home);
         let is_safe = |stat: Stat| {
             [0, user.uid].contains(&stat.user)
                 && stat.mode & 0o002 == 0

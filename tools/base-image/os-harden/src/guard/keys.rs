@@ -114,7 +114,7 @@ pub(super) fn usable_command<'a>(host: &Host, session: &Session<'a>, keyword: &s
         Some(stat) => stat.mode & 0o111 != 0 && host.strict_modes_violation(root, program).is_none(),
         None => !host.has_programs() && DIRECTORY_COMMANDS.iter().any(|name| program.contains(name)),
     };
-    is_usable.then_some(program)
+    if is_usable { Some(program) } else { None }
 }
 
 fn key_files(account: &Account, session: &Session) -> Vec<String> {

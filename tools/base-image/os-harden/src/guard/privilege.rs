@@ -68,7 +68,11 @@ pub(super) fn find_privilege(
         let password_confidence = match grant.password {
             Password::None => Some(Confidence::Certain),
             Password::Own if account.shadow_entry.is_some_and(ShadowEntry::has_empty_password) => {
-                pam::accepts_empty_password(host).then_some(Confidence::Certain)
+                if pam::accepts_empty_password(host) {
+                    Some(Confidence::Certain)
+                } else {
+                    None
+                }
             }
             Password::Own => host.password_confidence(account),
             Password::Root => root_password(),
@@ -102,10 +106,11 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
     }
     let Some(sudoers) = &host.sudoers else {
         let grant = Grant { password: Password::None, needs_terminal: false };
-        return ADMINISTRATOR_GROUPS
-            .iter()
-            .any(|group| account.is_in_group(group))
-            .then_some((grant, Confidence::Unverified));
+        return if ADMINISTRATOR_GROUPS.iter().any(|group| account.is_in_group(group)) {
+            Some((grant, Confidence::Unverified))
+        } else {
+            None
+        };
     };
     let user = account.user;
     let caller = Caller {
@@ -141,8 +146,10 @@ fn doas_grant(host: &Host, account: &Account) -> Option<Grant> {
         rule.last().is_some_and(is_caller) && matches!(target, [] | ["as", "root"]) && !rule.contains(&"cmd")
     })?;
     let password = if rule.contains(&"nopass") { Password::None } else { Password::Own };
-    (rule[0] == "permit" && may_run(host, account, "doas"))
-        .then_some(Grant { password, needs_terminal: false })
+    if rule[0] != "permit" || !may_run(host, account, "doas") {
+        return None;
+    }
+    Some(Grant { password, needs_terminal: false })
 }
 
 fn may_run_su(host: &Host, account: &Account) -> bool {

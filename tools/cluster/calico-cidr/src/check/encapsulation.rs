@@ -47,7 +47,8 @@ impl Manifest<'_, '_> {
                 continue;
             }
             if expected_encap.is_some_and(|expected_encap| expected_encap != encap) {
-                let (current_encap, fix) = (Some(encap_name(encap).to_owned()), Some(SET_COMMAND.to_owned()));
+                let current_encap = Some(encap_name(encap).to_owned());
+                let fix = Some(SET_COMMAND.to_owned());
                 let reason = "not the encapsulation that the platform sets";
                 findings.push(Finding {
                     current: current_encap,
@@ -84,8 +85,13 @@ impl Manifest<'_, '_> {
             "{} needs routes between nodes, and without BGP nothing distributes them",
             encap_name(encap)
         );
-        let (severity, want, fix) = (Severity::Critical, Some(want.into()), Some(fix.into()));
+        let severity = Severity::Critical;
+        let want = Some(want.into());
+        let fix = Some(fix.into());
         let needs_bgp = !matches!(encap, Encap::Vxlan | Encap::VxlanCrossSubnet);
-        needs_bgp.then(|| Finding { severity, want, fix, ..self.fail(non_bgp_backend, "backend", reason) })
+        if !needs_bgp {
+            return None;
+        }
+        Some(Finding { severity, want, fix, ..self.fail(non_bgp_backend, "backend", reason) })
     }
 }

@@ -167,7 +167,8 @@ impl Manifest<'_, '_> {
             (Ok(cidr), Some(pod_cidr)) if cidr != pod_cidr => {
                 let reason =
                     "flannel is configured with another network than the one pods get their addresses from";
-                let (want, fix) = (Some(pod_cidr.to_string()), Some(SET_COMMAND.to_owned()));
+                let want = Some(pod_cidr.to_string());
+                let fix = Some(SET_COMMAND.to_owned());
                 vec![Finding {
                     want,
                     fix,

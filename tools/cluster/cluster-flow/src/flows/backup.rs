@@ -71,7 +71,8 @@ impl Part<Args> for Backup {
     fn apply(&self, run: &mut Run, args: &mut Args, _: &Hosts, directory: PathBuf) -> Outcome {
         let hosts = run.usable_control_planes()?;
         let mut backup = save_on_any(run, &hosts)?;
-        let (host, remote_path) = (hosts.named([backup.host()]), Arg::literal(&backup.path));
+        let host = hosts.named([backup.host()]);
+        let remote_path = Arg::literal(&backup.path);
         run.on_exit = Some((host.clone(), Remote::system("rm").args(["-f", "--"]).arg(remote_path.clone())));
 
         let staging = private_dir(&directory, ".cluster-backup.")?;
@@ -102,7 +103,8 @@ fn save_on_any(run: &mut Run, hosts: &Hosts) -> Outcome<Hosted<EtcdBackup>> {
         .arg(Arg::literal(&dir))
         .args(["--keep", "1"])
         .timeout("45m");
-    let (mut failures, mut status) = (Vec::new(), 3);
+    let mut failures = Vec::new();
+    let mut status = 3;
     for (name, host) in hosts.one_by_one() {
         let (result, lines) = run.attempt(|run| {
             let reply = run.try_on(&host, &command, Negative::Failure)?;

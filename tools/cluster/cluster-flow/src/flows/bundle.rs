@@ -71,7 +71,9 @@ impl Part<Args> for Collect {
         }
         let lines: String = findings.iter().map(|finding| finding.to_line() + "\n").collect();
         run.work.write(&format!("bundle/{name}/missing-hosts.ndjson"), lines)?;
-        collected.iter().try_for_each(|result| unpack(run, &name, &result.host))?;
+        for result in &collected {
+            unpack(run, &name, &result.host)?;
+        }
 
         let archive = run.work.path("bundle.tgz");
         if run.try_local(&["tar", "-czf", &archive, "-C", &run.work.path("bundle"), &name])?.status != 0 {
@@ -89,8 +91,8 @@ fn redacted_document(run: &mut Run) -> Outcome<String> {
         addon.get_mut("secret_values").into_iter().for_each(mask_values);
     }
     document.pointer_mut("/cluster/api_server/files").into_iter().for_each(mask_values);
-    let (document, script) =
-        (run.work.write("platform.json", format!("{document}\n"))?, run.work.write("redact.sh", SCRIPT)?);
+    let document = run.work.write("platform.json", format!("{document}\n"))?;
+    let script = run.work.write("redact.sh", SCRIPT)?;
     let reply = run.local_silently(&["bash", &script, "redact"], Some(&document))?;
     if reply.status == 0 {
         Ok(reply.text)
@@ -134,15 +136,15 @@ fn absence(run: &Run, result: &HostResult) -> HostFinding {
         result.reason.clone().unwrap_or_else(|| result.error_name())
     );
     let mut finding = run.finding(&result.host, "collected", why, "");
-    (finding.status, finding.current, finding.fix) = (Status::Unknown, Some(result.error_name()), None);
+    finding.status = Status::Unknown;
+    finding.current = Some(result.error_name());
+    finding.fix = None;
     finding
 }
 
 fn unpack(run: &mut Run, bundle: &str, host: &str) -> Outcome {
-    let (archive, dir) = (
-        run.work.path(&format!("archives/{host}.out")),
-        run.work.create_dir(&format!("bundle/{bundle}/{host}"))?,
-    );
+    let archive = run.work.path(&format!("archives/{host}.out"));
+    let dir = run.work.create_dir(&format!("bundle/{bundle}/{host}"))?;
     if run.try_local(&["tar", "-xzf", &archive, "--no-same-owner", "-C", &dir])?.status != 0 {
         return run.refuse(3, format!("the archive of {host} is damaged"));
     }

@@ -78,7 +78,8 @@ fn remove_nodes(run: &mut Run, expression: &str, force: bool) -> Outcome {
     run.note_start(run.selected().names().map(|name| format!("reset {name}")).collect())?;
 
     // Workers go first: their pods need a working control plane to move.
-    let (workers, planes) = (leaving.workers(), leaving.control_planes());
+    let workers = leaving.workers();
+    let planes = leaving.control_planes();
     let parts: Vec<_> = workers.names().chain(planes.names()).map(Leave).collect();
     let parts: Vec<_> = parts.iter().map(|part| part as &dyn ListedPart<_>).collect();
     run.run_parts(&mut Removal { operator, force }, &parts)?;
@@ -282,6 +283,6 @@ impl Part<Removal> for Leave<'_> {
 
 fn reset(run: &mut Run, host: &Hosts, verb: Verb) -> Outcome {
     // haproxy on the same host verifies the API servers with the CA certificate.
-    let keep = (!host.balancers().is_empty()).then_some("keep-ca");
+    let keep = if host.balancers().is_empty() { None } else { Some("keep-ca") };
     run.step(host, &reset_step(run, verb).arg("--delete-backups").args(keep))
 }

@@ -88,7 +88,9 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     }
     verify_backup(run, &args.from)?;
     // The restore depends on no balancer.
-    run.inventory.iter_mut().for_each(|host| host.is_selected &= host.is_node());
+    for host in run.inventory.iter_mut() {
+        host.is_selected &= host.is_node();
+    }
     super::require_control_plane(run)?;
     if args.test {
         return test(run, &args.from, args.identity.as_deref());

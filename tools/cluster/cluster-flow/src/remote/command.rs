@@ -189,7 +189,8 @@ impl Remote {
             Program::NodeStep { is_standalone: false } => self.stdin = Some(path),
             Program::Command(_) if self.stdin.is_none() => {
                 if let Some(arg) = self.args.iter_mut().find(|arg| **arg == Arg::document()) {
-                    (*arg, self.stdin) = ("-".into(), Some(path));
+                    *arg = "-".into();
+                    self.stdin = Some(path);
                 }
             }
             _ => {}

@@ -153,7 +153,8 @@ impl Run {
         if hosts.is_empty() {
             return Ok(Started::default());
         }
-        let (program, args) = (words(&["ssh-fan", verb]), [&self.options.ssh_words(), args].concat());
+        let program = words(&["ssh-fan", verb]);
+        let args = [&self.options.ssh_words(), args].concat();
         self.trace(|| {
             let inventory = words(&["inventory", "select", &self.selector(hosts), &self.document.path]);
             [inventory, [&program[..], &args].concat()]

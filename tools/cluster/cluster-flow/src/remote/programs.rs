@@ -203,7 +203,8 @@ impl Run {
 
     /// Returns the words that start node-step, with Bareplane's commands first in its `PATH`.
     pub(super) fn node_step_words(&self, hosts: &Hosts, command: &Remote) -> Vec<String> {
-        let (commands_dir, run_dir) = (self.dir_of(self.location_of(command)), self.host_dirs.path());
+        let commands_dir = self.dir_of(self.location_of(command));
+        let run_dir = self.host_dirs.path();
         let mut found = hosts.names().filter_map(|name| self.host_dirs.programs.node_steps.get(name));
         let program =
             format!("{}/node-step", if found.all(|step| step.is_beside) { &commands_dir } else { &run_dir });

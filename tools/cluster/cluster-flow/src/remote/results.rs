@@ -26,10 +26,16 @@ impl Run {
     /// run must end; 0 if it continues.
     pub(super) fn evaluate_results(&mut self, negative: Negative, hosts: &Hosts, reply: &Reply) -> Reply {
         let mut silent = hosts.name_set();
-        let (mut text, mut failed, mut failed_steps) = (String::new(), Vec::new(), BTreeSet::new());
+        let mut text = String::new();
+        let mut failed = Vec::new();
+        let mut failed_steps = BTreeSet::new();
         for line in reply.text.lines() {
             let outline = Outline::parse(line);
-            let result = (outline.record == "ssh-result").then(|| serde_json::from_str::<HostResult>(line));
+            let result = if outline.record == "ssh-result" {
+                Some(serde_json::from_str::<HostResult>(line))
+            } else {
+                None
+            };
             if let Some(Ok(result)) = &result {
                 silent.remove(result.host.as_str());
             }
@@ -98,7 +104,8 @@ impl Run {
     /// Condenses ssh-fan's standard error: hosts with the same messages share them.
     pub(super) fn print_messages(&mut self, text: &str, is_expected: &dyn Fn(&str) -> bool) {
         let names = self.inventory.name_set();
-        let (mut output, mut by_host) = (Vec::new(), Vec::<(&str, Vec<&str>)>::new());
+        let mut output = Vec::new();
+        let mut by_host = Vec::<(&str, Vec<&str>)>::new();
         let mut was_hidden = false;
         for line in text.lines() {
             let own = line.strip_prefix("ssh-fan: ").unwrap_or_default();

@@ -140,7 +140,8 @@ fn no_cluster_is_created_while_a_control_plane_is_unaccounted_for() {
 
 #[test]
 fn the_command_and_the_role_decide_whether_a_failure_ends_the_run() {
-    let (running, failed_step) = (Lab::running(), [json!({"record": "step", "step": "join", "ok": false})]);
+    let running = Lab::running();
+    let failed_step = [json!({"record": "step", "step": "join", "ok": false})];
     for (verb, command, status, records, continues) in [
         ("plan", "cp1: packages", 1, &[][..], true),
         ("plan", "cp1: kubeadm-upgrade plan", 3, &[], false),

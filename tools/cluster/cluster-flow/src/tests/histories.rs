@@ -37,7 +37,8 @@ type Edit = Vec<String>;
 
 /// Returns the rows of the tables of keys, and of `histories.txt`, which has the keys that they leave out.
 fn edits() -> Vec<Edit> {
-    let (mut edits, mut context) = (Vec::new(), Vec::new());
+    let mut edits = Vec::new();
+    let mut context = Vec::new();
     let tables = ["platform.txt", "platform-flows.txt", "histories.txt"]
         .map(|name| repository_file(&format!("tests/keys/{name}")));
     for line in tables.iter().flat_map(|table| table.lines()).filter(|line| !line.is_empty()) {
@@ -133,7 +134,9 @@ fn state_of(lab: &Lab, document: &Value) -> Value {
 /// Returns the cluster without the files of runs.
 fn snapshot(lab: &Lab) -> Cluster {
     let mut cluster = lab.site.borrow().cluster.clone();
-    cluster.hosts.values_mut().for_each(|host| host.files.retain(|path, _| !is_temporary(path)));
+    for host in cluster.hosts.values_mut() {
+        host.files.retain(|path, _| !is_temporary(path));
+    }
     cluster.hosts.retain(|_, host| *host != super::hosts::Host::default());
     cluster
 }
@@ -155,7 +158,7 @@ impl History {
         let before = snapshot(&self.lab);
         self.log.push(format!("{line}, killed at {kill_at:?}"));
         let finished = self.lab.run_disturbed(&document.to_string(), line, move |step| {
-            (Some(step) == kill_at).then_some(SIGKILL)
+            if Some(step) == kill_at { Some(SIGKILL) } else { None }
         });
         self.log.push(format!("  {} {}", finished.summary(), finished.output.messages.trim()));
         let after = snapshot(&self.lab);
@@ -208,7 +211,7 @@ impl History {
         self.log.push(format!("edit {:?}", edit.collect::<Vec<_>>()));
         for _ in 0..self.draw(3) {
             let line = format!("{UP} {}", SCOPES.get(self.draw(SCOPES.len() + 3)).unwrap_or(&""));
-            let kill_at = (self.draw(2) == 0).then(|| 10 + self.draw(40));
+            let kill_at = if self.draw(2) == 0 { Some(10 + self.draw(40)) } else { None };
             self.run(&document, &line, kill_at);
         }
         if self.apply_whole(&document) {
@@ -250,8 +253,11 @@ impl History {
 
     /// The cluster's objects go back to an earlier time, and the hosts' files stay.
     fn restore(&mut self) {
-        let (document, earlier) = (self.current(), self.past[self.draw(self.past.len())].1.clone());
-        self.lab.site.borrow_mut().cluster.hosts.values_mut().for_each(|host| host.restore_phase = 0);
+        let document = self.current();
+        let earlier = self.past[self.draw(self.past.len())].1.clone();
+        for host in self.lab.site.borrow_mut().cluster.hosts.values_mut() {
+            host.restore_phase = 0;
+        }
         assert_eq!(self.run(&document, "cluster-restore --from FILE", None).status, 0);
         self.lab.site.borrow_mut().cluster.settings = earlier.settings;
         self.lab.site.borrow_mut().cluster.addons = earlier.addons;

@@ -210,9 +210,10 @@ impl Cluster {
 
     /// Only the flow stands between an impossible change and most commands.
     fn assert_possible(&self, call: &Call) {
-        let Some(platform) =
-            call.platform.filter(|_| call.words.get(1) == Some(&"apply") && !self.identity.is_null())
-        else {
+        if call.words.get(1) != Some(&"apply") || self.identity.is_null() {
+            return;
+        }
+        let Some(platform) = call.platform else {
             return;
         };
         assert_eq!(self.identity, identity_of(platform), "{:?} on {}", call.words, call.host);
@@ -233,7 +234,8 @@ impl Cluster {
 
     /// Returns the findings of kubeadm-init or kubeadm-join on a node that has joined.
     fn compare(&self, call: &Call, tool: &str) -> Response {
-        let (host, platform) = (&self.hosts[call.host], call.platform());
+        let host = &self.hosts[call.host];
+        let platform = call.platform();
         let differs = |setting: &str, severity| {
             let mut finding = finding(call.host, tool, "kubelet-config", severity);
             finding["why"] = format!("{setting} has another value").into();
@@ -254,10 +256,12 @@ impl Cluster {
             .api_endpoint
             .as_ref()
             .map_or_else(|| endpoints_of(platform).contains(&host.endpoint), |own| *own == host.endpoint);
-        findings.extend(
-            (host.identity != call.identity() || !has_endpoint).then(|| differs("endpoint", "critical")),
-        );
-        findings.extend((host.settings != settings_of(platform)).then(|| differs("maxPods", "high")));
+        if host.identity != call.identity() || !has_endpoint {
+            findings.push(differs("endpoint", "critical"));
+        }
+        if host.settings != settings_of(platform) {
+            findings.push(differs("maxPods", "high"));
+        }
         Response::pending(findings)
     }
 
@@ -343,7 +347,8 @@ impl Cluster {
         assert!(self.hosts.values().any(|host| host.applied.contains("balancer")), "the API has no balancer");
         if call.words[0] == "kubeadm-init" {
             assert_eq!(self.control_planes().count(), 0, "a second cluster is created");
-            (self.settings, self.identity) = (settings_of(call.platform()), identity_of(call.platform()));
+            self.settings = settings_of(call.platform());
+            self.identity = identity_of(call.platform());
             let credentials = json!({"token": "the-token", "certificate_key": CERTIFICATE_KEY}).to_string();
             self.host(call.host)
                 .files
@@ -360,9 +365,11 @@ impl Cluster {
             "it is not prepared"
         );
         assert!(host.kubelet.is_none(), "it joins twice");
-        (host.kubelet, host.settings) = (Some(call.version()), settings);
-        (host.identity, host.endpoint) = (call.identity(), endpoints_of(call.platform()).remove(0));
-        host.api_server = call.is_control_plane().then(|| call.version());
+        host.kubelet = Some(call.version());
+        host.settings = settings;
+        host.identity = call.identity();
+        host.endpoint = endpoints_of(call.platform()).remove(0);
+        host.api_server = if call.is_control_plane() { Some(call.version()) } else { None };
         if call.is_control_plane() && SafeDefault::PodSecurity.is_on(call.platform()) {
             host.flags = POD_SECURITY_FLAG.to_owned();
         }
@@ -382,7 +389,8 @@ impl Cluster {
     }
 
     fn upgrade(&mut self, call: &Call) -> Response {
-        let (wanted, api_versions) = (call.version(), self.api_versions());
+        let wanted = call.version();
+        let api_versions = self.api_versions();
         let has_backup = self.backups.iter().any(|versions| !versions.contains(&wanted));
         let host = self.host(call.host);
         let [is_api_due, is_kubelet_due] = [&host.api_server, &host.kubelet]
@@ -437,7 +445,8 @@ impl Cluster {
         } else {
             let wanted = settings_of(call.platform());
             response = call.converge(host.settings != wanted, API_MANIFEST, || {
-                (host.settings, host.endpoint) = (wanted, endpoints_of(call.platform()).remove(0));
+                host.settings = wanted;
+                host.endpoint = endpoints_of(call.platform()).remove(0);
             });
             if call.is_control_plane()
                 && host.keys() != [key_of(call.platform())]
@@ -459,7 +468,7 @@ impl Cluster {
         };
         let files = &self.hosts[call.host].files;
         let content = files.keys().find(is_its_file).map_or_default(|path| files[path].clone());
-        let wanted = (action == "install").then_some((namespace, content));
+        let wanted = if action == "install" { Some((namespace, content)) } else { None };
         call.converge(self.addons.get(&name) != wanted.as_ref(), &name.clone(), || {
             let former = self.addons.remove(&name);
             let Some(wanted) = wanted else {
@@ -515,8 +524,8 @@ impl Cluster {
         let Some(name) = option(call.words, "--phase") else {
             return Response::text(self.host(call.host).files.get(KEYS_FILE).cloned().unwrap_or_default());
         };
-        let (number, phase) =
-            (self.rotations, ROTATION_PHASES.iter().position(|known| *known == name).unwrap());
+        let number = self.rotations;
+        let phase = ROTATION_PHASES.iter().position(|known| *known == name).unwrap();
         // Workers take no part in `trust` and `sign`.
         let has_passed_previous = |host: &Host| {
             phase == 1

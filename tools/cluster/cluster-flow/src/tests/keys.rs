@@ -37,7 +37,8 @@ fn each_key_has_its_effect() {
         messages + lab.site.take().transcript.as_deref().unwrap()
     };
     let table = repository_file("tests/keys/platform-flows.txt");
-    let (mut command, mut document) = (String::new(), Value::Null);
+    let mut command = String::new();
+    let mut document = Value::Null;
     for line in table
         .replace("FILE", &lab.path("file"))
         .lines()

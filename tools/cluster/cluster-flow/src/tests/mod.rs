@@ -149,7 +149,9 @@ struct Operator {
 
 impl Process for Response {
     fn wait(&mut self, on_line: &mut dyn FnMut(Stream, &str)) -> Outcome<u8> {
-        self.stdout.lines().for_each(|line| on_line(Stream::Stdout, line));
+        for line in self.stdout.lines() {
+            on_line(Stream::Stdout, line);
+        }
         Ok(self.status)
     }
 }
@@ -175,7 +177,7 @@ impl System for Operator {
 
     fn find(&self, name: &str) -> Option<PathBuf> {
         let path = self.lab.dir.path().join(name);
-        (path.exists() || fs::write(&path, "").is_ok()).then_some(path)
+        if path.exists() || fs::write(&path, "").is_ok() { Some(path) } else { None }
     }
 
     fn lock(&self, _: &LockRequest) -> Outcome<bool> {

@@ -67,7 +67,8 @@ impl Operation {
     fn assert_done(&self, lab: &Lab, context: &str) {
         let mut site = lab.site.borrow_mut();
         let platform = site.parse(&self.document);
-        let (cluster, version) = (&site.cluster, Some(&platform.cluster.kubernetes));
+        let cluster = &site.cluster;
+        let version = Some(&platform.cluster.kubernetes);
         for node in HOSTS[1..].iter().map(|name| &cluster.hosts[*name]) {
             assert_eq!(
                 (node.kubelet.as_ref(), &node.settings),
@@ -87,16 +88,22 @@ impl Operation {
     }
 
     fn interrupt(&self, step: usize, signal: u8) {
-        let (lab, context) = (self.lab.fork(), format!("signal {signal} before step {step}"));
+        let lab = self.lab.fork();
+        let context = format!("signal {signal} before step {step}");
         let finished =
-            lab.run_disturbed(&self.document, self.line, move |number| (number == step).then_some(signal));
+            lab.run_disturbed(
+                &self.document,
+                self.line,
+                move |number| if number == step { Some(signal) } else { None },
+            );
         assert_eq!(finished.status, 128 + signal, "{context}");
         assert!(signal == SIGKILL || !has_temporary_files(&lab), "{context}");
         self.finish(&lab, &context);
     }
 
     fn fail_host(&self, step: usize, host: &'static str) {
-        let (lab, context) = (self.lab.fork(), format!("{host} fails before step {step}"));
+        let lab = self.lab.fork();
+        let context = format!("{host} fails before step {step}");
         let site = lab.site.clone();
         let finished = lab.run_disturbed(&self.document, self.line, move |number| {
             site.borrow_mut().down.extend((number == step).then(|| host.to_owned()));
@@ -110,17 +117,23 @@ impl Operation {
     }
 
     fn run_others_beside(&self, step: usize) {
-        let (lab, context) = (self.lab.fork(), format!("other runs before step {step}"));
-        let (other, line, draft) = (lab.clone(), self.line, DOCUMENT.replace("max_pods: 100", "max_pods: 7"));
+        let lab = self.lab.fork();
+        let context = format!("other runs before step {step}");
+        let other = lab.clone();
+        let line = self.line;
+        let draft = DOCUMENT.replace("max_pods: 100", "max_pods: 7");
         let finished = lab.run_disturbed(&self.document, line, move |number| {
             if number == step {
                 assert_plan_writes_nothing(&other, &draft, line);
                 let is_locked = other.site.borrow().is_locked;
-                for line in
-                    [line, "cluster-reboot", "cluster-reset --destroy shop"].iter().filter(|_| is_locked)
-                {
-                    let refused = other.run(&draft, line);
-                    assert!(refused.status == 3 && refused.output.messages.contains("a colleague"), "{line}");
+                if is_locked {
+                    for line in &[line, "cluster-reboot", "cluster-reset --destroy shop"] {
+                        let refused = other.run(&draft, line);
+                        assert!(
+                            refused.status == 3 && refused.output.messages.contains("a colleague"),
+                            "{line}"
+                        );
+                    }
                 }
             }
             None

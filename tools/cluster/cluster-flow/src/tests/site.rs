@@ -102,7 +102,9 @@ impl Site {
 
     fn ssh_fan(&mut self, words: &[&str]) -> Response {
         let stdin = option(words, "--stdin").map_or_default(read);
-        let (mut records, mut status, mut disrupted) = (Vec::new(), 0, Vec::new());
+        let mut records = Vec::new();
+        let mut status = 0;
+        let mut disrupted = Vec::new();
         for line in read(option(words, "--hosts").unwrap()).lines() {
             let host = line.split("\"name\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
             if self.unreported.is_some_and(|(name, text)| name == host && words.join(" ").contains(text)) {
@@ -121,9 +123,11 @@ impl Site {
                 "script" => self.host_script(host, line, after(|word| word.contains("/script-"))),
                 _ => self.command(host, after(|word| word == "--"), &stdin),
             };
-            disrupted.extend(response.is_disruptive.then(|| host.to_owned()));
+            if response.is_disruptive {
+                disrupted.push(host.to_owned());
+            }
             status = status.max(response.status.min(1));
-            let error = (response.status != 0).then_some("host-failed");
+            let error = if response.status != 0 { Some("host-failed") } else { None };
             let mut result =
                 json!({"record": "ssh-result", "host": host, "error": error, "rc": response.status});
             if words.contains(&"--records") {
@@ -211,10 +215,13 @@ impl Site {
     pub(super) fn command(&mut self, host: &str, line: &[&str], stdin: &str) -> Response {
         let is_step = line.get(4).is_some_and(|word| word.ends_with("/node-step"));
         let program = line[if is_step { 4 } else { 0 }];
-        let mut words = match line {
-            _ if !is_step => line.to_vec(),
-            [_, _, _, _, _, "--dir", _, "--host", _, "--document", "-", step @ ..] => step.to_vec(),
-            _ => line[5..].to_vec(),
+        let mut words = if is_step {
+            match line {
+                [_, _, _, _, _, "--dir", _, "--host", _, "--document", "-", step @ ..] => step.to_vec(),
+                _ => line[5..].to_vec(),
+            }
+        } else {
+            line.to_vec()
         };
         words[0] = file_name(words[0]);
         let files = &self.cluster.host(host).files;
@@ -247,8 +254,8 @@ impl Site {
     /// status when the roll has ended.
     pub(super) fn advance_roll(&mut self, words: &[&str]) -> Option<u8> {
         let (options, step) = words.split_at(words.iter().position(|word| *word == "--").unwrap());
-        let (name, stdin) =
-            (option(options, "--name").unwrap(), option(options, "--stdin").map_or_default(read));
+        let name = option(options, "--name").unwrap();
+        let stdin = option(options, "--stdin").map_or_default(read);
         let run = |site: &mut Self, host: &str, line: &[&str]| {
             let program = format!("{}/{}", option(options, "--commands").unwrap(), line[0]);
             site.command(host, &[&[program.as_str()], &line[1..]].concat(), &stdin).status
@@ -260,9 +267,12 @@ impl Site {
             .join(" ");
         let mut journal = self.journal.clone().unwrap_or(Journal { name: name.into(), ..Journal::default() });
         if journal.step != journal_step {
-            (journal.step, journal.done) = (journal_step, BTreeSet::new());
+            journal.step = journal_step;
+            journal.done = BTreeSet::new();
         }
-        if let Some(host) = journal.active.take().filter(|_| journal.name == name) {
+        if let Some(host) = journal.active.take()
+            && journal.name == name
+        {
             if self.down.contains(&host) || run(self, &host, &step[1..]) != 0 {
                 return Some(3);
             }

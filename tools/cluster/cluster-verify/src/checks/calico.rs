@@ -55,8 +55,8 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
         }
         Err(error) => CALICO_READY_RULE.unknown("calico-node", &error.message),
         Ok(daemon_set) => {
-            let (ready_pods, desired_pods) =
-                (daemon_set.status.number_ready, daemon_set.status.desired_number_scheduled);
+            let ready_pods = daemon_set.status.number_ready;
+            let desired_pods = daemon_set.status.desired_number_scheduled;
             let node_count = snapshot.nodes.as_ref().map_or_else(|_| node_hosts(platform).count(), Vec::len);
             // `desired_pods` can still count a removed node, so compare with the number of existing nodes.
             let finding = CALICO_READY_RULE.pass_if(
@@ -86,7 +86,8 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
-    let (name, spec) = (&pool.metadata.name, &pool.spec);
+    let name = &pool.metadata.name;
+    let spec = &pool.spec;
     let Some(family) =
         spec.cidr.parse::<Cidr>().ok().filter(|_| spec.is_for_pods()).map(|cidr| cidr.family())
     else {
@@ -149,12 +150,16 @@ fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
     let mut annotations = node.metadata.annotations.iter();
     let has_key = annotations
         .any(|(name, key)| name.starts_with("projectcalico.org/WireguardPublicKey") && !key.is_empty());
-    (has_key != cni.wireguard).then(|| {
+    if has_key == cni.wireguard {
+        return None;
+    }
+
+    Some(
         WIREGUARD_RULE
             .finding(&node.metadata.name, Status::Fail)
             .with_current(has_key)
-            .with_expected(cni.wireguard)
-    })
+            .with_expected(cni.wireguard),
+    )
 }
 
 /// Checks the pools for pods of one address family. All must lie inside `pod_cidr`, and one should equal it.

@@ -35,10 +35,13 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
         Ok(deployment) => {
             let desired_replicas = deployment.spec.replicas.unwrap_or(1);
             let ready_replicas = deployment.status.ready_replicas;
-            let status = match ready_replicas {
-                _ if ready_replicas == 0 || ready_replicas < desired_replicas => Status::Fail,
-                1 => Status::Warn,
-                _ => Status::Pass,
+            let status = if ready_replicas == 0 || ready_replicas < desired_replicas {
+                Status::Fail
+            } else {
+                match ready_replicas {
+                    1 => Status::Warn,
+                    _ => Status::Pass,
+                }
             };
             let finding = COREDNS_READY_RULE
                 .finding("kube-system/coredns", status)

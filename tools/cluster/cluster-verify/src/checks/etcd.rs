@@ -51,8 +51,8 @@ fn check_etcd_reachable(server: &ApiServer) -> Finding {
     let etcd_checks = |names: &[String]| -> Vec<String> {
         names.iter().filter(|name| name.starts_with("etcd")).cloned().collect()
     };
-    let (failed_checks, passed_checks) =
-        (etcd_checks(&health.failed_checks), etcd_checks(&health.passed_checks));
+    let failed_checks = etcd_checks(&health.failed_checks);
+    let passed_checks = etcd_checks(&health.passed_checks);
     match (failed_checks.is_empty(), passed_checks.is_empty()) {
         (false, _) => ETCD_REACHED_RULE
             .pass_if(&server.name, false)

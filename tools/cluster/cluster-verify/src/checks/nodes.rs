@@ -96,7 +96,8 @@ fn check_health(node: &Node) -> Vec<Finding> {
 
 fn check_role(node: &Node, host: &Host) -> Finding {
     let label = |is_control_plane: bool| if is_control_plane { "control-plane" } else { "none" };
-    let (has_role_label, should_have_label) = (node.is_control_plane(), host.has_role(Role::ControlPlane));
+    let has_role_label = node.is_control_plane();
+    let should_have_label = host.has_role(Role::ControlPlane);
     ROLE_RULE
         .pass_if(&host.name, has_role_label == should_have_label)
         .with_current(label(has_role_label))

@@ -141,7 +141,9 @@ fn reports_wrong_node_addresses_and_pod_cidrs() {
 fn reports_unready_and_unreachable_api_servers() {
     let mut unready_snapshot = healthy_snapshot();
     let health = unready_snapshot.servers[1].health.as_mut().unwrap();
-    (health.ok, health.failed_checks, health.passed_checks) = (false, vec!["etcd".to_owned()], vec![]);
+    health.ok = false;
+    health.failed_checks = vec!["etcd".to_owned()];
+    health.passed_checks = vec![];
     assert_eq!(problems(&unready_snapshot), ["Fail api-ready cp2", "Fail etcd-reached cp2"]);
     let findings = all_findings(&unready_snapshot, &ExternalRecords::default());
     let ready_finding =

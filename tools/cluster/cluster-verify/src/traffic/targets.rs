@@ -77,7 +77,7 @@ impl Round {
                 .enumerate()
                 .filter(|(index, target)| target.kind == *kind && has_outcome(*index));
             let names: BTreeSet<_> = found.map(|(_, target)| &target.name).collect();
-            (!names.is_empty()).then(|| comma_list(names))
+            if names.is_empty() { None } else { Some(comma_list(names)) }
         };
         let silent = names(Outcome::Failed).map(|names| format!("no response from {names}"));
         let limited =

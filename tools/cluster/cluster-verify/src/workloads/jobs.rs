@@ -86,10 +86,8 @@ fn longest_pause(schedule: &str) -> Duration {
 
 /// Judges a run that has not ended. One that cannot start neither fails, nor lets the next one start.
 fn check_active(job: &Job, pods: &Pods, clock: Clock) -> Option<Finding> {
-    let (target, age) = (
-        job_target(job),
-        clock.age(job.status.start_time.as_ref().or(job.metadata.creation_timestamp.as_ref()))?,
-    );
+    let target = job_target(job);
+    let age = clock.age(job.status.start_time.as_ref().or(job.metadata.creation_timestamp.as_ref()))?;
     if job.spec.suspend || job.spec.parallelism == Some(0) {
         return None;
     }
@@ -116,8 +114,11 @@ fn check_active(job: &Job, pods: &Pods, clock: Clock) -> Option<Finding> {
         ));
     }
     let why = format!("it has been running for more than {MAX_JOB_HOURS} hours");
-    (job.status.active > 0 && age > Duration::from_hours(MAX_JOB_HOURS))
-        .then(|| warning(JOB_RUNNING.check, &target, why))
+    if job.status.active > 0 && age > Duration::from_hours(MAX_JOB_HOURS) {
+        Some(warning(JOB_RUNNING.check, &target, why))
+    } else {
+        None
+    }
 }
 
 /// Judges a cron job by its own status, which outlasts the jobs that it deletes.
@@ -125,8 +126,10 @@ fn check_schedule(CronJob { metadata, spec, status }: &CronJob, clock: Clock) ->
     let age = |time: &Option<String>| {
         clock.age(time.as_ref().or(metadata.creation_timestamp.as_ref())).unwrap_or_default()
     };
-    let (scheduled, succeeded) = (age(&status.last_schedule_time), age(&status.last_successful_time));
-    let (target, patience) = (metadata.target("cronjob"), 2 * longest_pause(&spec.schedule) + GRACE);
+    let scheduled = age(&status.last_schedule_time);
+    let succeeded = age(&status.last_successful_time);
+    let target = metadata.target("cronjob");
+    let patience = 2 * longest_pause(&spec.schedule) + GRACE;
     // Times in RFC 3339 and UTC sort as text.
     match (&status.last_schedule_time, status.active.is_empty()) {
         (Some(time), true) if status.last_successful_time.as_ref() < Some(time) => Some(failure(
@@ -157,10 +160,11 @@ pub(super) fn check(
         cron_jobs.iter().map(|cron| (cron.metadata.target("cronjob"), cron)).collect();
     let mut jobs: Vec<_> = jobs.iter().collect();
     jobs.sort_by_key(|job| &job.status.start_time);
-    let (mut findings, mut last_failures) = (Vec::new(), BTreeMap::new());
+    let mut findings = Vec::new();
+    let mut last_failures = BTreeMap::new();
     for job in jobs {
-        let (pods, schedule) =
-            (owners.remove(&job.metadata.target("job")).unwrap_or_default(), schedules.get(&job_target(job)));
+        let pods = owners.remove(&job.metadata.target("job")).unwrap_or_default();
+        let schedule = schedules.get(&job_target(job));
         let [failed, complete] =
             ["Failed", "Complete"].map(|kind| condition(&job.status.conditions, kind, "True"));
         if failed.or(complete).is_none() {

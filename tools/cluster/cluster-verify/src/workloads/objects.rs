@@ -92,8 +92,10 @@ pub(super) fn check_claim(
 pub(super) fn check_quota(Object { metadata, status, .. }: &Object<Usage>) -> Option<Finding> {
     let exceeded =
         comma_list(status.hard.keys().filter(|name| status.used.get(*name) > status.hard.get(*name)));
-    (!exceeded.is_empty())
-        .then(|| warning("quota", &metadata.target("quota"), format!("it is exceeded for {exceeded}")))
+    if exceeded.is_empty() {
+        return None;
+    }
+    Some(warning("quota", &metadata.target("quota"), format!("it is exceeded for {exceeded}")))
 }
 
 pub(super) fn check_autoscaler(
@@ -118,8 +120,11 @@ pub(super) fn check_autoscaler(
 pub(super) fn check_budget(Object { metadata, status, .. }: &Object<Health>) -> Option<Finding> {
     let Health { expected_pods, current_healthy, desired_healthy } = *status;
     let why = format!("it has {current_healthy} of {desired_healthy} healthy pods");
-    (expected_pods > 0 && current_healthy < desired_healthy)
-        .then(|| warning("disruption-budget", &metadata.target("pdb"), why))
+    if expected_pods > 0 && current_healthy < desired_healthy {
+        Some(warning("disruption-budget", &metadata.target("pdb"), why))
+    } else {
+        None
+    }
 }
 
 pub(super) fn check_api_service(Object { metadata, status, .. }: &Object<Conditions>) -> Option<Finding> {
@@ -132,7 +137,8 @@ pub(super) fn check_api_service(Object { metadata, status, .. }: &Object<Conditi
 }
 
 pub(super) fn check_application(Object { metadata, status, .. }: &Object<Delivery>) -> Option<Finding> {
-    let (health, sync) = (status.health.status.as_str(), status.sync.status.as_str());
+    let health = status.health.status.as_str();
+    let sync = status.sync.status.as_str();
     let report = match (health, sync) {
         ("Healthy" | "Suspended", "Synced") => return None,
         ("Degraded" | "Missing", _) => failure,

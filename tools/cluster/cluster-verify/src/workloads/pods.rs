@@ -182,7 +182,11 @@ impl PodIndex {
         let dead_for = |node: &Object<super::objects::Conditions>| {
             let ready = node.status.conditions.iter().find(|condition| condition.kind == "Ready");
             let age = ready.and_then(|ready| clock.age(&ready.changed_at)).unwrap_or_default();
-            ready.is_none_or(|ready| ready.status != "True").then(|| (node.metadata.name.clone(), age))
+            if ready.is_none_or(|ready| ready.status != "True") {
+                Some((node.metadata.name.clone(), age))
+            } else {
+                None
+            }
         };
         Self {
             clock,
@@ -204,13 +208,14 @@ impl PodIndex {
         self.claims.add(pod);
         let is_batch = spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always")
             || metadata.controller().is_some_and(|owner| owner.kind == "Job");
-        let (has_ended, is_deleted) =
-            (matches!(&*status.phase, "Succeeded" | "Failed"), metadata.deletion_timestamp.is_some());
+        let has_ended = matches!(&*status.phase, "Succeeded" | "Failed");
+        let is_deleted = metadata.deletion_timestamp.is_some();
         // Such a task has reported its end to its caller.
         if has_ended && is_batch && metadata.controller().is_none() && !is_deleted {
             return;
         }
-        let (target, age) = (owner(pod), self.clock.age(&metadata.creation_timestamp).unwrap_or_default());
+        let target = owner(pod);
+        let age = self.clock.age(&metadata.creation_timestamp).unwrap_or_default();
         let readiness = status.conditions.iter().find(|condition| condition.kind == "Ready");
         let is_ready = readiness.is_some_and(|ready| ready.status == "True")
             && !is_deleted
@@ -271,19 +276,19 @@ impl PodIndex {
                 target,
                 format!("the pod {name} does not end; its kubelet or a finalizer holds it"),
             );
-            return (overdue >= GRACE).then_some(Trouble {
-                symptom: Symptom::Terminating,
-                finding,
-                is_lasting: true,
-            });
+            return if overdue >= GRACE {
+                Some(Trouble { symptom: Symptom::Terminating, finding, is_lasting: true })
+            } else {
+                None
+            };
         }
         if status.phase == "Failed" {
             let finding = warning("pod-failed", target, "it has failed, and nothing replaces it");
-            return metadata.controller().is_none().then_some(Trouble {
-                symptom: Symptom::Failed,
-                finding,
-                is_lasting: true,
-            });
+            return if metadata.controller().is_none() {
+                Some(Trouble { symptom: Symptom::Failed, finding, is_lasting: true })
+            } else {
+                None
+            };
         }
         let containers = status.init_container_statuses.iter().chain(&status.container_statuses);
         let restart = containers
@@ -322,9 +327,13 @@ impl PodIndex {
                 )
             }
             _ if status.phase == "Pending" => unready(Symptom::NotReady, "has not started", None),
-            _ => unmet("Ready")
-                .filter(|_| !is_batch)
-                .and_then(|_| unready(Symptom::NotReady, "is not ready", None)),
+            _ => {
+                if is_batch {
+                    None
+                } else {
+                    unmet("Ready").and_then(|_| unready(Symptom::NotReady, "is not ready", None))
+                }
+            }
         };
         restart.into_iter().chain(other).min_by_key(|trouble| trouble.symptom)
     }
@@ -352,7 +361,8 @@ impl PodIndex {
             Some((_, ended)) if ended < GRACE => Symptom::Restarted,
             _ => return None,
         };
-        let (pod_name, namespace) = (&pod.metadata.name, &pod.metadata.namespace);
+        let pod_name = &pod.metadata.name;
+        let namespace = &pod.metadata.namespace;
         let reason = last_end.map_or_default(|end| format!(", last with {}", end.reason));
         let state = if symptom == Symptom::Restarted { "runs again" } else { "is in a crash loop" };
         let why =

@@ -75,7 +75,8 @@ pub(super) fn check_pods(target: &str, pods: &Pods) -> Option<Finding> {
     // Nobody is known to wait for a single pod, unless it has been running.
     let is_service = !pods.is_batch && (!target.contains("/pod/") || worst.symptom == Symptom::Crashing);
     let is_outage = is_service && pods.total > 0 && pods.ready == 0;
-    let (age, down_for) = (pods.idle_for.unwrap_or_default(), pods.unready_for.unwrap_or_default());
+    let age = pods.idle_for.unwrap_or_default();
+    let down_for = pods.unready_for.unwrap_or_default();
     let is_lasting = match () {
         () if is_outage => is_crashing_for_long(pods) || down_for >= outage_grace(pods, age, down_for),
         () if pods.is_batch => worst.is_lasting && pods.idle_for >= Some(GRACE),
@@ -107,8 +108,8 @@ pub(super) fn check(
     } else {
         spec.replicas.unwrap_or(1)
     };
-    let (available, age) =
-        (status.available_replicas, clock.age(&metadata.creation_timestamp).unwrap_or_default());
+    let available = status.available_replicas;
+    let age = clock.age(&metadata.creation_timestamp).unwrap_or_default();
     let progress = status
         .conditions
         .iter()

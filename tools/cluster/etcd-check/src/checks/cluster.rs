@@ -49,7 +49,7 @@ fn check_quorum(survey: &Survey) -> Finding {
     };
     let mut finding = finding(CLUSTER_TARGET, "quorum", status, severity, reason);
     finding.current = Some(format!("{} of {} voters answer", quorum.alive, quorum.voters));
-    finding.want = (quorum.voters > 0).then(|| format!("at least {}", quorum.majority()));
+    finding.want = if quorum.voters > 0 { Some(format!("at least {}", quorum.majority())) } else { None };
     if status == Status::Fail && quorum.voters > 0 {
         finding.fix =
             Some("start the members that do not answer; if they are lost for good, restore a backup".into());
@@ -95,56 +95,64 @@ fn check_leader(survey: &Survey) -> Finding {
 /// Warns of an even number of voters, which enlarges the quorum without tolerating another failure.
 fn check_even_voters(survey: &Survey) -> Option<Finding> {
     let voters = count_voters(survey).voters;
-    (voters > 0 && voters.is_multiple_of(2)).then(|| {
-        let reason = "an even number of members adds no fault tolerance";
-        let mut finding = finding(CLUSTER_TARGET, "even-members", Status::Warn, Severity::Medium, reason);
-        finding.current = Some(format!("{voters} voters"));
-        finding.want = Some("an odd number".into());
-        finding
-    })
+    if voters == 0 || !voters.is_multiple_of(2) {
+        return None;
+    }
+
+    let reason = "an even number of members adds no fault tolerance";
+    let mut finding = finding(CLUSTER_TARGET, "even-members", Status::Warn, Severity::Medium, reason);
+    finding.current = Some(format!("{voters} voters"));
+    finding.want = Some("an odd number".into());
+    Some(finding)
 }
 
 fn check_cluster_id(survey: &Survey) -> Option<Finding> {
     let groups = group_members_by(survey, |response| format_id(response.status.cluster_id));
-    (groups.len() > 1).then(|| {
-        let reason = "the endpoints belong to different clusters: one of them was initialised by itself";
-        let mut finding = finding(CLUSTER_TARGET, "cluster-id", Status::Fail, Severity::Critical, reason);
-        finding.current = Some(format_groups(&groups));
-        finding.want = Some("one cluster".into());
-        finding.fix = Some("remove it from --endpoints, or rejoin it with an empty data directory".into());
-        finding
-    })
+    if groups.len() <= 1 {
+        return None;
+    }
+
+    let reason = "the endpoints belong to different clusters: one of them was initialised by itself";
+    let mut finding = finding(CLUSTER_TARGET, "cluster-id", Status::Fail, Severity::Critical, reason);
+    finding.current = Some(format_groups(&groups));
+    finding.want = Some("one cluster".into());
+    finding.fix = Some("remove it from --endpoints, or rejoin it with an empty data directory".into());
+    Some(finding)
 }
 
 /// Warns of differing Raft terms. Members are not queried at the same instant, so an election in between can
 /// cause this.
 fn check_raft_term(survey: &Survey) -> Option<Finding> {
     let groups = group_members_by(survey, |response| response.status.raft_term.to_string());
-    (groups.len() > 1).then(|| {
-        let reason = "members are in different terms: an election was going on, or one is cut off";
-        let mut finding = finding(CLUSTER_TARGET, "raft-term", Status::Warn, Severity::High, reason);
-        finding.current = Some(format_groups(&groups));
-        finding
-    })
+    if groups.len() <= 1 {
+        return None;
+    }
+
+    let reason = "members are in different terms: an election was going on, or one is cut off";
+    let mut finding = finding(CLUSTER_TARGET, "raft-term", Status::Warn, Severity::High, reason);
+    finding.current = Some(format_groups(&groups));
+    Some(finding)
 }
 
 fn check_versions(survey: &Survey) -> Option<Finding> {
     let groups = group_members_by(survey, |response| response.status.version.clone());
     let minors: Vec<_> = groups.keys().filter_map(|version| major_minor(version)).collect();
-    (groups.len() > 1).then(|| {
-        let exceeds_skew = minors
-            .iter()
-            .any(|left| minors.iter().any(|right| left.0 != right.0 || left.1.abs_diff(right.1) > 1));
-        let (status, severity, reason) = if exceeds_skew {
-            (Status::Fail, Severity::High, "members more than one minor version apart do not work together")
-        } else {
-            (Status::Warn, Severity::Low, "mixed versions are only supported during an upgrade")
-        };
-        let mut finding = finding(CLUSTER_TARGET, "version-mix", status, severity, reason);
-        finding.current = Some(format_groups(&groups));
-        finding.reference = Some(UPGRADE_GUIDE_URL.into());
-        finding
-    })
+    if groups.len() <= 1 {
+        return None;
+    }
+
+    let exceeds_skew = minors
+        .iter()
+        .any(|left| minors.iter().any(|right| left.0 != right.0 || left.1.abs_diff(right.1) > 1));
+    let (status, severity, reason) = if exceeds_skew {
+        (Status::Fail, Severity::High, "members more than one minor version apart do not work together")
+    } else {
+        (Status::Warn, Severity::Low, "mixed versions are only supported during an upgrade")
+    };
+    let mut finding = finding(CLUSTER_TARGET, "version-mix", status, severity, reason);
+    finding.current = Some(format_groups(&groups));
+    finding.reference = Some(UPGRADE_GUIDE_URL.into());
+    Some(finding)
 }
 
 fn major_minor(version: &str) -> Option<(u32, u32)> {

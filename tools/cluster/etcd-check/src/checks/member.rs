@@ -123,7 +123,7 @@ fn check_lag(node: &NodeState, response: &MemberResponse, survey: &Survey) -> Ve
         let mut lag = finding(display_name(node), check, state, Severity::High, reason);
         lag.current = Some(format!("{gap} entries"));
         lag.want = Some(format!("at most {LAG_TOLERANCE_ENTRIES}"));
-        (gap > LAG_TOLERANCE_ENTRIES).then_some(lag)
+        if gap > LAG_TOLERANCE_ENTRIES { Some(lag) } else { None }
     };
     let raft_lag_reason =
         "it lags behind; more than 5000 entries behind, it needs a full snapshot to catch up";
@@ -224,14 +224,16 @@ fn check_leader_changes(node: &NodeState, response: &MemberResponse) -> Option<F
     let window_hours = uptime_hours.max(1.0);
     #[expect(clippy::cast_precision_loss, reason = "an approximate rate is enough")]
     let changes_per_hour = leader_changes as f64 / window_hours;
-    (changes_per_hour >= MAX_LEADER_CHANGES_PER_HOUR).then(|| {
+    if changes_per_hour >= MAX_LEADER_CHANGES_PER_HOUR {
         let reason = "leaders change often: heartbeats come late, from a slow disk or network";
         let mut warning =
             finding(display_name(node), "leader-changes", Status::Warn, Severity::Medium, reason);
         warning.current = Some(format!("{leader_changes} in {uptime_hours:.1} h"));
         warning.want = Some(format!("below {MAX_LEADER_CHANGES_PER_HOUR} an hour"));
-        warning
-    })
+        Some(warning)
+    } else {
+        None
+    }
 }
 
 /// Reports alarms raised by members that did not respond.

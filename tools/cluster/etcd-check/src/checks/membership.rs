@@ -33,12 +33,14 @@ fn check_member_lists(survey: &Survey) -> Option<Finding> {
         })
         .map(|(node, _)| display_name(node))
         .collect();
-    (!disagreeing_members.is_empty()).then(|| {
-        let reason = "members disagree on the member list: a change is under way, or one lags behind";
-        let mut finding = finding(CLUSTER_TARGET, "membership", Status::Warn, Severity::High, reason);
-        finding.current = Some(format!("another list at {}", disagreeing_members.join(", ")));
-        finding
-    })
+    if disagreeing_members.is_empty() {
+        return None;
+    }
+
+    let reason = "members disagree on the member list: a change is under way, or one lags behind";
+    let mut finding = finding(CLUSTER_TARGET, "membership", Status::Warn, Severity::High, reason);
+    finding.current = Some(format!("another list at {}", disagreeing_members.join(", ")));
+    Some(finding)
 }
 
 /// Reports responding servers that have the cluster's ID but are not in its member list.

@@ -164,7 +164,8 @@ fn compares_database_size_with_the_reported_or_default_quota() {
     assert_eq!(with_size(1_640, Some(8 << 10)), [""; 0]);
     assert_eq!(with_size(96, Some(100)), ["db-size Fail cp3"]);
     let with_metrics_quota = problems_after(|a| {
-        (a.status.db_bytes, a.status.db_in_use_bytes) = (1_640 << 20, Some(1_000 << 20));
+        a.status.db_bytes = 1_640 << 20;
+        a.status.db_in_use_bytes = Some(1_000 << 20);
         a.metrics = Some(Metrics { quota_bytes: Some(8 << 30), ..Metrics::default() });
     });
     assert_eq!(with_metrics_quota, [""; 0]);
@@ -224,8 +225,10 @@ fn warns_of_a_learner_without_reporting_it_as_cut_off() {
     let mut learner_node = healthy_node(4, 4);
     learner_node.member.as_mut().unwrap().is_learner = true;
     let response = learner_node.response.as_mut().unwrap();
-    (response.status.is_learner, response.consensus) = (true, Err("rpc not supported for learner".into()));
-    (response.members, response.alarms) = (None, None);
+    response.status.is_learner = true;
+    response.consensus = Err("rpc not supported for learner".into());
+    response.members = None;
+    response.alarms = None;
     survey.nodes.push(learner_node);
     assert_eq!(problems(&survey, None), ["learner Warn cp4"]);
 }
@@ -250,8 +253,8 @@ fn reports_stale_and_missing_members_against_the_platform() {
         ["stale-member Fail old", "missing-member Fail cp3"]
     );
     let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
-    (third_member.name, third_member.peer_urls) =
-        (Some("cp2".into()), vec!["https://10.77.0.23:2380".into()]);
+    third_member.name = Some("cp2".into());
+    third_member.peer_urls = vec!["https://10.77.0.23:2380".into()];
     assert_eq!(problems(&edited_survey, Some(&hosts())), ["member-name Warn cp2"]);
     let two_members = healthy_survey(2);
     assert_eq!(

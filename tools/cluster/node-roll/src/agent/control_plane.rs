@@ -31,7 +31,8 @@ pub(super) fn answer_api(root: &Path, server: SocketAddr, request: ApiRequest) -
     let api =
         Client::new(&config.with_server(&format!("https://{server}"))).context("reading the kubeconfig")?;
     let context = "asking the API server";
-    let (deadline, bulk_deadline) = (Instant::now() + REQUEST_TIMEOUT, Instant::now() + BULK_TIMEOUT);
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let bulk_deadline = Instant::now() + BULK_TIMEOUT;
     let pods = Pods { api: &api, deadline: bulk_deadline };
     match request {
         ApiRequest::Ready => {

@@ -182,7 +182,10 @@ impl Agent {
         let is_own =
             matches!(*self.roll_lock.lock().unwrap_or_else(PoisonError::into_inner), RollLock::Held(_));
         let is_locked = !is_own && self.acquire(ROLL_LOCK, RELEASE_TIME)?.is_none();
-        Ok(Stored { journal: self.load_journal()?, holder: is_locked.then(|| self.stored_holder()) })
+        Ok(Stored {
+            journal: self.load_journal()?,
+            holder: if is_locked { Some(self.stored_holder()) } else { None },
+        })
     }
 
     fn write_journal(&self, holder: &str, journal: &Journal) -> Result {
@@ -228,7 +231,8 @@ mod tests {
     #[test]
     fn the_lock_names_its_holder_and_expires_without_heartbeats() {
         let root = tempfile::tempdir().unwrap();
-        let (first, second) = (agent_in(root.path()), agent_in(root.path()));
+        let first = agent_in(root.path());
+        let second = agent_in(root.path());
         first.read_journal(Some("ann@desk")).unwrap();
         assert_eq!(second.lock_roll("bob@laptop").unwrap_err().message, "another roll is running: ann@desk");
         let (_silent_operator, lines) = mpsc::channel();
@@ -250,7 +254,8 @@ mod tests {
     #[test]
     fn a_step_does_not_start_while_another_runs() {
         let root = tempfile::tempdir().unwrap();
-        let (first, second) = (agent_in(root.path()), agent_in(root.path()));
+        let first = agent_in(root.path());
+        let second = agent_in(root.path());
         let start_second = || second.exclusively(Duration::from_millis(50), || Ok(true.into()));
         assert!(
             first.exclusively(Duration::ZERO, start_second).unwrap_err().message.contains("still running")

@@ -15,7 +15,8 @@ use crate::workload::{Baseline, Workload};
 impl Roll<'_> {
     /// Prints what would stop a drain or interrupt a workload, and refuses the former.
     pub(super) fn forecast(&self, schedule: &Schedule, timeout: Duration) -> Result {
-        let (drain, may_reboot) = (self.operation.drain.clone(), self.operation.reboot != Reboot::Never);
+        let drain = self.operation.drain.clone();
+        let may_reboot = self.operation.reboot != Reboot::Never;
         if schedule.nodes.is_empty() || (drain.is_none() && !may_reboot) {
             return Ok(());
         }
@@ -42,14 +43,18 @@ impl Roll<'_> {
             let dead: Vec<_> = blocked
                 .into_iter()
                 .zip(are_dead)
-                .filter_map(|(node, is_dead)| is_dead.then_some(node))
+                .filter_map(|(node, is_dead)| if is_dead { Some(node) } else { None })
                 .collect();
             if dead.is_empty() {
                 break findings;
             }
-            turns.batches.iter_mut().for_each(|batch| batch.retain(|node| !dead.contains(node)));
+            for batch in turns.batches.iter_mut() {
+                batch.retain(|node| !dead.contains(node));
+            }
         };
-        findings.iter().try_for_each(|(node, finding)| self.reporter.emit(host_of(node), finding))?;
+        for (node, finding) in findings.iter() {
+            self.reporter.emit(host_of(node), finding)?;
+        }
         forecast::check(&findings)
     }
 
@@ -64,7 +69,10 @@ impl Roll<'_> {
 
     /// Returns the workloads that the turn of this node has to wait for.
     pub(super) fn baselines(&self, node: Option<&str>) -> Result<Vec<Baseline>> {
-        let Some(node) = node.filter(|_| !self.operation.timeouts.replacement.is_zero()) else {
+        if self.operation.timeouts.replacement.is_zero() {
+            return Ok(Vec::new());
+        }
+        let Some(node) = node else {
             return Ok(Vec::new());
         };
         let request = ApiRequest::Pods { node: node.to_owned(), workloads: None, pod_selector: None };

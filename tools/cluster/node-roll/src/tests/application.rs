@@ -42,7 +42,9 @@ impl Application {
 
     pub(super) fn repair(&mut self) {
         self.start_time = Duration::from_secs(20);
-        self.pods.iter_mut().for_each(|pod| pod.ready_at = Duration::ZERO);
+        for pod in self.pods.iter_mut() {
+            pod.ready_at = Duration::ZERO;
+        }
     }
 
     pub(super) fn is_down(&self, now: Duration) -> bool {
@@ -55,13 +57,16 @@ impl Application {
 
     pub(super) fn set_schedulable(&mut self, node: &str, is_schedulable: bool, now: Duration) {
         self.schedulable.remove(node);
-        self.schedulable.extend(is_schedulable.then(|| node.to_owned()));
+        if is_schedulable {
+            self.schedulable.insert(node.to_owned());
+        }
         self.schedule(now);
     }
 
     fn schedule(&mut self, now: Duration) {
         for pod in self.pods.iter_mut().filter(|pod| pod.node.is_none()) {
-            (pod.node, pod.ready_at) = (self.schedulable.last().cloned(), now + self.start_time);
+            pod.node = self.schedulable.last().cloned();
+            pod.ready_at = now + self.start_time;
         }
     }
 

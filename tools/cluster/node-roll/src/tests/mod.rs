@@ -71,7 +71,8 @@ fn roll(cluster: &Simulation, command_line: &str) -> Run {
     else {
         panic!("not the operator's command")
     };
-    let (platform, records) = (cluster.world().platform.clone(), Mutex::new(Vec::new()));
+    let platform = cluster.world().platform.clone();
+    let records = Mutex::new(Vec::new());
     let result = match panic::catch_unwind(AssertUnwindSafe(|| {
         execute(
             &args.command,
@@ -111,13 +112,17 @@ fn server(backend: &str, server: &str) -> ServerName {
 fn leftovers(cluster: &Simulation) -> Vec<String> {
     let mut found = Vec::new();
     for (name, machine) in &cluster.world().machines {
-        found.extend(machine.is_cordoned.then(|| format!("{name} cordoned")));
+        if machine.is_cordoned {
+            found.push(format!("{name} cordoned"));
+        }
         found.extend(
             machine.states.keys().map(|state| format!("{name} drains {}/{}", state.backend, state.server)),
         );
         found.extend(machine.unchecked.iter().map(|server| format!("{name} does not check {server}")));
         let is_running = machine.keepalived == Unit { is_active: true, is_enabled: true };
-        found.extend((!is_running).then(|| format!("{name} has no keepalived")));
+        if !is_running {
+            found.push(format!("{name} has no keepalived"));
+        }
     }
     found
 }

@@ -262,7 +262,8 @@ impl World {
                 return Ok(json!(Stored { journal: machine.journal.clone(), holder: None }));
             }
             Request::Host { .. } => {
-                let (boot_id, api_server_pid) = (machine.boots.to_string(), Some(machine.api_pid));
+                let boot_id = machine.boots.to_string();
+                let api_server_pid = Some(machine.api_pid);
                 let (hostname, addresses) = if machine.faults.contains(&Fault::OtherMachine) {
                     ("hypervisor".to_owned(), vec![[198, 51, 100, 7].into()])
                 } else {
@@ -298,8 +299,9 @@ impl World {
                 }
                 let api_up_at = self.clock + API_START_TIME;
                 let machine = self.machine(name);
-                (machine.api_pid, machine.api_up_at, machine.has_clients) =
-                    (machine.api_pid + 1, api_up_at, false);
+                machine.api_pid = machine.api_pid + 1;
+                machine.api_up_at = api_up_at;
+                machine.has_clients = false;
             }
             Request::Reboot => {
                 self.disrupt(name);
@@ -370,7 +372,8 @@ impl World {
                 Value::Null
             }
             ApiRequest::Evict { name, .. } if self.machines[name].faults.contains(&Fault::BudgetBlocks) => {
-                let (remaining, blocker) = (vec!["shop/web".to_owned()], Some("a budget".to_owned()));
+                let remaining = vec!["shop/web".to_owned()];
+                let blocker = Some("a budget".to_owned());
                 json!(Round { remaining, blocker, is_blocked_by_budget: true, ..Round::default() })
             }
             ApiRequest::Evict { only, .. } => {
@@ -446,14 +449,17 @@ impl World {
             BalancerRequest::SetHealthChecks { server, is_enabled } => {
                 let unchecked = &mut self.machine(name).unchecked;
                 unchecked.remove(&server.server);
-                unchecked.extend((!is_enabled).then(|| server.server.clone()));
+                if !is_enabled {
+                    unchecked.insert(server.server.clone());
+                }
             }
             BalancerRequest::Quiesce => (self.machine(name).quiesced_at, reply) = (Some(now), json!([])),
             BalancerRequest::StopKeepalived { disable } => {
                 let machine = self.machine(name);
                 machine.keepalived =
                     Unit { is_active: false, is_enabled: machine.keepalived.is_enabled && !disable };
-                (machine.quiesced_at, reply) = (Some(now), json!([]));
+                machine.quiesced_at = Some(now);
+                reply = json!([]);
             }
             BalancerRequest::StartKeepalived { enable } => {
                 let machine = self.machine(name);

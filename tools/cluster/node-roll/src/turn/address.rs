@@ -69,7 +69,9 @@ impl Turn<'_> {
 
     fn quiesce(&self, balancer: &str, request: BalancerRequest) -> Result {
         let warnings: Vec<String> = self.cluster.balancer(balancer, request)?;
-        warnings.iter().for_each(|warning| cli::warn(format!("{balancer}: {warning}")));
+        for warning in warnings.iter() {
+            cli::warn(format!("{balancer}: {warning}"));
+        }
         Ok(())
     }
 
@@ -107,7 +109,7 @@ impl Turn<'_> {
         let is_holder =
             |name: &String| matches!(states.get(name), Some(Ok(state)) if state.vrrp == Vrrp::Master);
         let holder = self.cluster.balancers.iter().find(|host| is_holder(&host.name))?;
-        (holder.priority < self.host.priority).then(|| holder.name.clone())
+        if holder.priority < self.host.priority { Some(holder.name.clone()) } else { None }
     }
 
     /// Takes the address back at a moment of the roll's choice. keepalived starts while its haproxy has no API

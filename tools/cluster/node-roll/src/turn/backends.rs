@@ -62,9 +62,10 @@ impl Turn<'_> {
                 progress.api_server_pid = None;
             }
         })?;
-        undrained.iter().try_for_each(|(balancer, servers)| {
-            self.retry(|| self.set_states(balancer, servers, AdminState::Drain))
-        })
+        for (balancer, servers) in undrained.iter() {
+            self.retry(|| self.set_states(balancer, servers, AdminState::Drain))?;
+        }
+        Ok(())
     }
 
     fn check_no_sessions(&self) -> Result {
@@ -138,8 +139,9 @@ impl Turn<'_> {
     pub(super) fn set_health_checks(&self, is_enabled: bool) -> Result {
         let server = ServerName { backend: API_BACKEND.to_owned(), server: self.name.to_owned() };
         let request = BalancerRequest::SetHealthChecks { server, is_enabled };
-        let mut balancers = self.cluster.balancers.iter();
-        balancers
-            .try_for_each(|balancer| self.retry(|| self.cluster.balancer(&balancer.name, request.clone())))
+        for balancer in &self.cluster.balancers {
+            self.retry(|| self.cluster.balancer::<()>(&balancer.name, request.clone()))?;
+        }
+        Ok(())
     }
 }

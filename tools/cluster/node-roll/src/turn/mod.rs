@@ -65,7 +65,9 @@ impl<'a> Turn<'a> {
             match progress.stage {
                 Stage::Preparing => {
                     // A node that was put back may have got other pods.
-                    if let Some(node) = progress.node.filter(|_| progress.is_back) {
+                    if progress.is_back
+                        && let Some(node) = progress.node
+                    {
                         self.inspect_node(&node.name)?;
                     }
                     self.roll.wait_until_spared(&[self.host], Some(self.host))
@@ -147,7 +149,9 @@ impl<'a> Turn<'a> {
         self.check_machine()?;
         self.record(|progress| progress.is_back = false)?;
         self.drain_in_balancers(view)?;
-        if let Some(policy) = self.operation.drain.as_ref().filter(|_| self.progress().node.is_some()) {
+        if let Some(policy) = &self.operation.drain
+            && self.progress().node.is_some()
+        {
             self.drain_node(view, policy)?;
             // A drain can take minutes.
             if self.progress().stage == Stage::Preparing && is_replica(self.host) {
@@ -270,7 +274,9 @@ impl<'a> Turn<'a> {
         let boot_id = self.wait_for_host(None)?.boot_id;
         let mut first_heartbeat = None;
         let mut probe = || {
-            if let Some(url) = survey::client_url(self.host).filter(|_| self.cluster.runs_etcd(self.host)) {
+            if let Some(url) = survey::client_url(self.host)
+                && self.cluster.runs_etcd(self.host)
+            {
                 self.cluster.etcd::<()>(self.name, EtcdRequest::Read { url })?;
             }
             if self.host.has_role(Role::ControlPlane) {
@@ -297,7 +303,10 @@ impl<'a> Turn<'a> {
     }
 
     fn repeat_check(&self) -> Result {
-        let Some(line) = self.operation.check.as_ref().filter(|_| self.operation.repeats_check) else {
+        if !self.operation.repeats_check {
+            return Ok(());
+        }
+        let Some(line) = self.operation.check.as_ref() else {
             return Ok(());
         };
         self.step("check", || {

@@ -81,7 +81,10 @@ impl Turn<'_> {
 
     pub(super) fn uncordon(&self) -> Result {
         let progress = self.progress();
-        let Some(node) = progress.node.filter(|_| progress.is_cordoned) else { return Ok(()) };
+        if !progress.is_cordoned {
+            return Ok(());
+        }
+        let Some(node) = progress.node else { return Ok(()) };
         self.step("uncordon", || {
             // A node that was registered again is not the one that this roll cordoned.
             if self

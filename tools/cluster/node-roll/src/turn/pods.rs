@@ -37,7 +37,9 @@ impl Turn<'_> {
         let mut baselines = self.progress().workloads;
         baselines.retain(|baseline| !baseline.id.is_daemon_set());
         let leaving = self.retry(|| self.fetch_pods(node, &[]))?.evictable;
-        let (mut deadline, mut evicted_at, mut shown) = (now() + policy.timeout, now(), None);
+        let mut deadline = now() + policy.timeout;
+        let mut evicted_at = now();
+        let mut shown = None;
         loop {
             let waited = now() - evicted_at;
             baselines.retain(|baseline| !self.gives_up_on(baseline, waited));
@@ -83,7 +85,9 @@ impl Turn<'_> {
                 let ready = workload.local_ready().filter(|replica| only.contains(&replica.uid));
                 let kept: Vec<_> =
                     ready.skip(workload.allowed_evictions(baseline)).map(|replica| &replica.uid).collect();
-                awaited.extend((!kept.is_empty()).then(|| workload.describe(baseline)));
+                if !kept.is_empty() {
+                    awaited.push(workload.describe(baseline));
+                }
                 only.retain(|uid| !kept.contains(&uid));
             }
         }
@@ -110,12 +114,17 @@ impl Turn<'_> {
         let progress = self.progress();
         let mut baselines = progress.workloads;
         baselines.retain(|baseline| baseline.id.is_daemon_set() == of_daemon_sets);
-        let Some(node) = progress.node.filter(|_| !baselines.is_empty()) else { return Ok(()) };
-        let (started_at, mut shown) = (self.cluster.transport.now(), None);
+        if baselines.is_empty() {
+            return Ok(());
+        }
+        let Some(node) = progress.node else { return Ok(()) };
+        let started_at = self.cluster.transport.now();
+        let mut shown = None;
         let mut probe = || {
             let stays_cordoned =
                 self.fetch_node(&node.name)?.is_none_or(|state| state.node.spec.unschedulable);
-            let (mut awaited, mut excused) = (Vec::new(), Vec::new());
+            let mut awaited = Vec::new();
+            let mut excused = Vec::new();
             let waited = self.cluster.transport.now() - started_at;
             for (baseline, mut workload) in pair(&baselines, self.fetch_pods(&node.name, &baselines)?) {
                 if progress.boot_id.is_some() {
@@ -140,7 +149,9 @@ impl Turn<'_> {
     }
 
     fn show_wait(&self, reason: Option<String>, shown: &mut Option<String>) {
-        if let Some(text) = reason.as_ref().filter(|_| reason != *shown) {
+        if reason != *shown
+            && let Some(text) = reason.as_ref()
+        {
             self.roll.reporter.progress(format!("{}: waiting for {text}", self.name));
         }
         *shown = reason;

@@ -26,7 +26,7 @@ fn check_bin_dir(checker: &mut Checker, section: &Node) {
     const CHECK: &str = "cni-bin";
     const REASON: &str = "Calico installs its programs to /opt/cni/bin: pods stay in ContainerCreating";
     let has_lists = checker.release.has_cni_bin_dirs();
-    let list = section.get(&["cni", "bin_dirs"]).filter(|_| has_lists);
+    let list = if has_lists { section.get(&["cni", "bin_dirs"]) } else { None };
     let single =
         section.get(&["cni", "bin_dir"]).filter(|node| !has_lists || node.nonempty_string(&[]).is_some());
     // `bin_dir` takes the place of a list that is empty or the default.

@@ -44,7 +44,7 @@ fn check_socket(checker: &mut Checker) {
         |node: &&Node| checker.release.major < 2 || config.files[node.file].version().unwrap_or(1) < 4;
     let node = in_plugin.or(config.daemon.get(&["grpc", "address"]).filter(is_read));
     let Some(address) = node.and_then(|node| node.nonempty_string(&[])) else { return };
-    let is_default = Path::new(address.strip_prefix("/var").unwrap_or(address)) == Path::new(DEFAULT_SOCKET);
+    let is_default = Path::new(address.trim_prefix("/var")) == Path::new(DEFAULT_SOCKET);
     let is_named = |path: &&str| {
         checker.machine.read_text(path).ok().flatten().is_some_and(|text| text.contains(address))
     };

@@ -14,8 +14,10 @@ const CONFIG_PATH_KEYS: [&str; 2] = ["registry", "config_path"];
 /// Checks that the pause image is the one that kubeadm pulls.
 pub(super) fn check_sandbox_image(checker: &mut Checker) {
     const CHECK: &str = "sandbox-image";
-    let (section, desired) = (checker.config.cri(IMAGES_PLUGIN), checker.desired);
-    let (node, built_in) = (section.get(&SANDBOX_KEYS), upstream_pause_image(checker.release.pause_tag()));
+    let section = checker.config.cri(IMAGES_PLUGIN);
+    let desired = checker.desired;
+    let node = section.get(&SANDBOX_KEYS);
+    let built_in = upstream_pause_image(checker.release.pause_tag());
     let current = section.string(&SANDBOX_KEYS).unwrap_or(&built_in);
     match desired.pause_image(current) {
         PauseImage::Unknown => {
@@ -57,8 +59,10 @@ pub(super) fn check_sandbox_image(checker: &mut Checker) {
 /// in `configs` may be combined with `config_path` (`ValidateImageConfig` in containerd).
 pub(super) fn check_registry(checker: &mut Checker) {
     const CHECK: &str = "registry";
-    let (section, release) = (checker.config.cri(IMAGES_PLUGIN), checker.release);
-    let (tls, exclusive_table) = (tls_table(section), exclusive_table(section, release));
+    let section = checker.config.cri(IMAGES_PLUGIN);
+    let release = checker.release;
+    let tls = tls_table(section);
+    let exclusive_table = exclusive_table(section, release);
     // containerd/containerd#12612
     let has_default_path =
         release.is_same_minor(Release::new(2, 2)) && release.patch.is_some_and(|patch| patch < 2);
@@ -123,7 +127,8 @@ pub(super) fn check_mirror_path(checker: &mut Checker) {
     if !checker.desired.has_hosts_files() {
         return;
     }
-    let (section, directory) = (checker.config.cri(IMAGES_PLUGIN), registry_dir(checker.config));
+    let section = checker.config.cri(IMAGES_PLUGIN);
+    let directory = registry_dir(checker.config);
     // Since 2.1, the transfer service pulls, and takes a list of directories for one name.
     let reads_list = checker.release < Release::new(2, 1) || section.is_true(&["use_local_image_pull"]);
     let is_read =
@@ -141,10 +146,11 @@ pub(super) fn check_mirror_path(checker: &mut Checker) {
 /// Checks that the CRI's snapshotter exists.
 pub(super) fn check_snapshotter(checker: &mut Checker) {
     const CHECK: &str = "snapshotter";
-    let (config, release) = (checker.config, checker.release);
+    let config = checker.config;
+    let release = checker.release;
     let section = config.cri(IMAGES_PLUGIN);
-    let (name, node) =
-        (section.string(&["snapshotter"]).unwrap_or("overlayfs"), section.get(&["snapshotter"]));
+    let name = section.string(&["snapshotter"]).unwrap_or("overlayfs");
+    let node = section.get(&["snapshotter"]);
     let plugin = format!("io.containerd.snapshotter.v1.{name}");
     if let Some((list, _)) = config.disabling_entry(&plugin) {
         checker.fail(
@@ -160,15 +166,18 @@ pub(super) fn check_snapshotter(checker: &mut Checker) {
             .iter()
             .any(|section| config.plugins.nonempty_string(&[section, key]).is_some())
     };
-    let is_built_in = match name {
-        _ if matches!(proxy_type, Some("snapshot" | "io.containerd.snapshotter.v1")) => return,
-        "overlayfs" | "native" => return,
-        "btrfs" | "zfs" => true,
-        "devmapper" => has_setting("pool_name"),
-        "aufs" => release.major < 2,
-        "blockfile" => release >= Release::new(1, 7) && has_setting("scratch_file"),
-        "erofs" => release >= Release::new(2, 1),
-        _ => false,
+    let is_built_in = if matches!(proxy_type, Some("snapshot" | "io.containerd.snapshotter.v1")) {
+        return;
+    } else {
+        match name {
+            "overlayfs" | "native" => return,
+            "btrfs" | "zfs" => true,
+            "devmapper" => has_setting("pool_name"),
+            "aufs" => release.major < 2,
+            "blockfile" => release >= Release::new(1, 7) && has_setting("scratch_file"),
+            "erofs" => release >= Release::new(2, 1),
+            _ => false,
+        }
     };
     if is_built_in {
         checker

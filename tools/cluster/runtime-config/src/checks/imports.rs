@@ -14,8 +14,8 @@ pub(super) fn check(checker: &mut Checker) {
     for index in 1..config.files.len() {
         check_file(checker, index);
     }
-    let (release, lists) =
-        (checker.release, config.documents.iter().filter_map(|document| document.get(&["imports"])));
+    let release = checker.release;
+    let lists = config.documents.iter().filter_map(|document| document.get(&["imports"]));
     for list in lists.filter(|list| {
         list.strings().iter().any(|pattern| is_relative_to_working_directory(pattern, release))
     }) {
@@ -39,8 +39,10 @@ pub(super) fn check(checker: &mut Checker) {
 }
 
 fn check_file(checker: &mut Checker, index: usize) {
-    let (config, release) = (checker.config, checker.release);
-    let (file, document) = (&config.files[index], &config.documents[index]);
+    let config = checker.config;
+    let release = checker.release;
+    let file = &config.files[index];
+    let document = &config.documents[index];
     let mut findings = checker.outcome.report.findings.iter().map(|item| &item.finding);
     let failure = findings
         .find(|finding| finding.status == Status::Fail && finding.file.as_ref() == Some(&file.path))
@@ -82,8 +84,10 @@ fn check_file(checker: &mut Checker, index: usize) {
             None,
         );
         finding.file(&file.path);
-        (finding.line, finding.current, finding.want, finding.fix) =
-            (failure.line, failure.current, failure.want, failure.fix);
+        finding.line = failure.line;
+        finding.current = failure.current;
+        finding.want = failure.want;
+        finding.fix = failure.fix;
     } else {
         checker.pass(CHECK, "it changes nothing that Kubernetes needs", None).file(&file.path);
     }

@@ -49,7 +49,8 @@ pub(super) fn check(checker: &mut Checker) {
 
 fn check_cri_enabled(checker: &mut Checker) {
     const CHECK: &str = "cri-enabled";
-    let (config, release) = (checker.config, checker.release);
+    let config = checker.config;
+    let release = checker.release;
     let plugins: &[&str] =
         if release.major < 2 { &[GRPC_PLUGIN] } else { &[GRPC_PLUGIN, RUNTIME_PLUGIN, IMAGES_PLUGIN] };
     let mut entries: Vec<_> = plugins.iter().filter_map(|plugin| config.disabling_entry(plugin)).collect();
@@ -77,10 +78,13 @@ fn check_cri_enabled(checker: &mut Checker) {
         };
         finding.want(format!("without {name}"));
     }
-    let of_release: &[&str] = match release {
-        _ if release < Release::new(1, 7) => &DEPENDENCIES_OF_1_6,
-        _ if release >= Release::new(2, 3) => &DEPENDENCIES_OF_2_3,
-        _ => &[],
+    let of_release: &[&str] = if release < Release::new(1, 7) {
+        &DEPENDENCIES_OF_1_6
+    } else {
+        match release {
+            _ if release >= Release::new(2, 3) => &DEPENDENCIES_OF_2_3,
+            _ => &[],
+        }
     };
     let dependencies = DEPENDENCIES.iter().chain(of_release);
     let dependencies: Vec<_> =
@@ -101,7 +105,8 @@ fn is_full_name(name: &str) -> bool {
 
 /// Checks that plugins have their full names. 1.x insists on them everywhere; 2.x only on a dot in the lists.
 fn check_names(checker: &mut Checker) {
-    let (config, is_1) = (checker.config, checker.release.major < 2);
+    let config = checker.config;
+    let is_1 = checker.release.major < 2;
     let mut names: Vec<(&Node, &str)> = Vec::new();
     if is_1 && config.version > 1 {
         let sections = config.documents.iter().flat_map(|document| document.children(&["plugins"]));
@@ -123,7 +128,8 @@ fn check_names(checker: &mut Checker) {
 }
 
 fn check_required(checker: &mut Checker) {
-    let (config, is_1) = (checker.config, checker.release.major < 2);
+    let config = checker.config;
+    let is_1 = checker.release.major < 2;
     for (list, name) in config.listed_plugins("required_plugins") {
         let is_unknown = if is_1 {
             [RUNTIME_PLUGIN, IMAGES_PLUGIN].contains(&name)

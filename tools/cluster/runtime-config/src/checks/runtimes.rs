@@ -112,7 +112,8 @@ fn report_missing_default(checker: &mut Checker, section: &Node) {
 
 fn check_type(checker: &mut Checker, runtime: &Runtime) {
     const CHECK: &str = "runtime-type";
-    let (keys, node) = (runtime.keys(&["runtime_type"]), runtime.get(&["runtime_type"]).or(runtime.table));
+    let keys = runtime.keys(&["runtime_type"]);
+    let node = runtime.get(&["runtime_type"]).or(runtime.table);
     match runtime.shim {
         "" if runtime.name == "runc" => {
             let reason = "a runtime needs its type: without it, containerd 1.x starts none";
@@ -169,7 +170,7 @@ fn find_missing_program(checker: &Checker, runtime: &Runtime) -> Option<String> 
     if !is_installed("containerd-shim-runc-v2") {
         return None;
     }
-    let oci_runtime = runtime.string(&["options", "BinaryName"]).filter(|_| runtime_type == RUNC_V2);
+    let oci_runtime = if runtime_type == RUNC_V2 { runtime.string(&["options", "BinaryName"]) } else { None };
     let missing = [shim.as_str()].into_iter().chain(oci_runtime).find(|program| !is_installed(program))?;
     Some(format!("{missing} is not installed"))
 }
@@ -221,7 +222,8 @@ fn systemd_option<'a>(runtime: &Runtime<'a>, release: Release) -> &'a str {
 fn check_settings(checker: &mut Checker, runtime: &Runtime) {
     const ALL_DEVICES: &str = "privileged_without_host_devices_all_devices_allowed";
     let Some(table) = runtime.table else { return };
-    let (release, machine) = (checker.release, checker.machine);
+    let release = checker.release;
+    let machine = checker.machine;
     let mut refuse = |key: &str, problem: &str| {
         checker.fail("setting", &format!("{NO_CRI}: {key} {problem}"), table.get(&[key]));
     };

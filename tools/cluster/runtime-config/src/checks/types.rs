@@ -70,7 +70,8 @@ const IMAGES_SINCE_1_7: Schema = &[(Type::Duration, "image_pull_progress_timeout
 
 pub(super) fn check(checker: &mut Checker) {
     let config = checker.config;
-    let (runtime, images) = (config.cri(RUNTIME_PLUGIN), config.cri(IMAGES_PLUGIN));
+    let runtime = config.cri(RUNTIME_PLUGIN);
+    let images = config.cri(IMAGES_PLUGIN);
     let mut sections: Vec<(&Node, Schema)> =
         config.documents.iter().map(|document| (document, DAEMON)).collect();
     sections.extend([(config.cri(GRPC_PLUGIN), SERVER), (runtime, RUNTIME), (images, IMAGES)]);
@@ -130,7 +131,7 @@ impl Type {
 
 /// Returns whether Go's `time.ParseDuration` accepts a text.
 fn is_duration(text: &str) -> bool {
-    let text = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let text = text.trim_prefix(['+', '-']);
     let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
     let mut numbers = text.split(|c| !is_numeric(c)).filter(|number| !number.is_empty());
     let mut units = text.split(is_numeric).filter(|unit| !unit.is_empty());

@@ -13,7 +13,8 @@ const MIGRATE_HINT: &str = "`containerd config migrate`";
 
 pub(super) fn check(checker: &mut Checker, has_file: bool) {
     check_release(checker);
-    let (config, release) = (checker.config, checker.release);
+    let config = checker.config;
+    let release = checker.release;
     let newest = release.newest_config_version();
     let node = config.documents[0].get(&["version"]);
     match config.files[0].version() {
@@ -54,8 +55,9 @@ pub(super) fn check(checker: &mut Checker, has_file: bool) {
 
 /// Checks that Kubernetes supports the containerd release, and that it is the platform's.
 fn check_release(checker: &mut Checker) {
-    let (release, minor, report) =
-        (checker.release, checker.desired.kubernetes_minor, &mut checker.outcome.report);
+    let release = checker.release;
+    let minor = checker.desired.kubernetes_minor;
+    let report = &mut checker.outcome.report;
     let support = ContainerdSupport::of(release.major.into(), minor.into());
     let finding = if support == ContainerdSupport::Removed {
         let reason = format!("the kubelet of Kubernetes 1.{minor} needs containerd 2.0 or newer");
@@ -101,7 +103,8 @@ fn check_version_1(checker: &mut Checker, node: &Node) {
 
 /// Handles a file with full plugin names that declares no version, or version 1.
 fn check_missing_version(checker: &mut Checker) {
-    let (config, newest) = (checker.config, checker.release.newest_config_version());
+    let config = checker.config;
+    let newest = checker.release.newest_config_version();
     let document = &config.documents[0];
     let has_new_sections =
         [RUNTIME_PLUGIN, IMAGES_PLUGIN].iter().any(|name| document.get(&["plugins", name]).is_some());

@@ -30,7 +30,8 @@ const SNAPSHOT_KEYS: [&str; 3] = ["snapshotter", "disable_snapshot_annotations",
 /// new one in the runtime plugin.
 pub(super) fn migrate(plugins: &mut Node, release: Release) {
     let Some(mut source) = plugins.remove(GRPC_PLUGIN) else { return };
-    let (mut containerd, cni) = (source.remove("containerd"), source.remove("cni"));
+    let mut containerd = source.remove("containerd");
+    let cni = source.remove("cni");
 
     let images = plugins.table(IMAGES_PLUGIN, &source);
     if let Some(image) = source.remove("sandbox_image") {

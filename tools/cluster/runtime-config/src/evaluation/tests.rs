@@ -212,7 +212,8 @@ fn the_image_repository_decides_the_pause_image_and_a_mirror_is_never_given_up()
     let pause_after_fix = |current: &str, repository: Option<&str>, minor| {
         let config_text = format!("version = 2\n[{OLD_SECTION}]\nsandbox_image = \"{current}\"\n");
         let evaluation = evaluate_in("1.7", Some(&config_text), &[], |desired| {
-            (desired.pause, desired.image_repository) = (None, repository.map(str::to_owned));
+            desired.pause = None;
+            desired.image_repository = repository.map(str::to_owned);
             desired.kubernetes_minor = minor;
         });
         let item = evaluation.config_text.get(&["plugins", GRPC_PLUGIN, "sandbox_image"]);

@@ -205,7 +205,7 @@ fn project_path(project: Option<Project>) -> Option<String> {
 
 /// Returns the SHA, or `None` for the all-zero SHA that means "no commit".
 fn nonzero_sha(sha: &str) -> Option<String> {
-    sha.bytes().any(|byte| byte != b'0').then(|| sha.to_owned())
+    if sha.bytes().any(|byte| byte != b'0') { Some(sha.to_owned()) } else { None }
 }
 
 /// Whether the commit message contains one of GitLab's `[skip ci]` directives.

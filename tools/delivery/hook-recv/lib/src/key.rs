@@ -104,7 +104,8 @@ mod tests {
             timestamp: "1614265330",
             signatures: "v1,AAAA v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=",
         };
-        let (body, now) = (br#"{"test": 2432232314}"#, Duration::from_secs(1_614_265_400));
+        let body = br#"{"test": 2432232314}"#;
+        let now = Duration::from_secs(1_614_265_400);
         assert!(key.verify_signature(&headers, body, now));
         assert!(!key.verify_signature(&headers, b"{}", now));
         assert!(!key.verify_signature(&headers, body, now + TIMESTAMP_TOLERANCE));

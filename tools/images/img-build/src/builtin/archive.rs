@@ -73,7 +73,8 @@ fn unpack(
     let mut unpacked = HashMap::new();
     for entry in tar::Archive::new(Interruptible(archive)).entries().context(&context)? {
         let mut entry = entry.context(&context)?;
-        let (path, entry_type) = (locate(&entry.path().context(&context)?), entry.header().entry_type());
+        let path = locate(&entry.path().context(&context)?);
+        let entry_type = entry.header().entry_type();
         let Some((parent, name)) = path.parent().zip(path.file_name()) else { continue };
         if path == destination || entry_type == EntryType::XGlobalHeader {
             continue;

@@ -96,7 +96,8 @@ impl Config {
     }
 
     fn set_variable(&mut self, name: &str, value: &str) {
-        let (env, variable) = (self.settings.env.get_or_insert_default(), format!("{name}={value}"));
+        let env = self.settings.env.get_or_insert_default();
+        let variable = format!("{name}={value}");
         match env.iter_mut().find(|existing| existing.split('=').next() == Some(name)) {
             Some(existing) => *existing = variable,
             None => env.push(variable),
@@ -189,7 +190,9 @@ fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, app_file
             _ => ("Retries", text.parse().ok()),
         };
         let value = value.ok_or_else(|| instruction.error(format!("--{flag}={text} is invalid")))?;
-        check.extend((value != 0).then(|| (key.to_owned(), value.into())));
+        if value != 0 {
+            check.insert(key.to_owned(), value.into());
+        }
     }
     Ok(check)
 }
@@ -201,7 +204,10 @@ fn parse_ports(text: &str) -> Option<impl Iterator<Item = String> + use<>> {
     let protocol = ["tcp", "udp", "sctp"].into_iter().find(|known| protocol.eq_ignore_ascii_case(known))?;
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
     let range = first.parse::<u16>().ok()?..=last.parse().ok()?;
-    (!range.is_empty()).then(|| range.map(move |port| format!("{port}/{protocol}")))
+    if range.is_empty() {
+        return None;
+    }
+    Some(range.map(move |port| format!("{port}/{protocol}")))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub(super) struct BuildContext {
 
 impl BuildContext {
     fn host_path(&self, path: &Path) -> PathBuf {
-        self.root.join(path.strip_prefix("/").unwrap_or(path))
+        self.root.join(path.trim_prefix("/"))
     }
 
     /// Whether an excluded directory contains something that is included again.
@@ -49,7 +49,7 @@ impl Files for BuildContext {
         };
         if self.ignore.excludes(&path.to_string_lossy()) {
             let is_parent = metadata.is_dir() && self.has_included_content(path)?;
-            return Ok(is_parent.then(|| Node::directory((0, 0))));
+            return Ok(if is_parent { Some(Node::directory((0, 0))) } else { None });
         }
         let kind = if metadata.is_dir() {
             Kind::Directory

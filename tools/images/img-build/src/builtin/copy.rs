@@ -43,7 +43,8 @@ pub(super) fn find_sources(
     for pattern in patterns {
         let count = sources.len();
         for path in expand_wildcards(files, &tree::join("/", pattern))? {
-            let (name, path) = (path.file_name().unwrap_or_default().to_owned(), files.resolve(&path)?);
+            let name = path.file_name().unwrap_or_default().to_owned();
+            let path = files.resolve(&path)?;
             sources.extend(files.get(&path)?.map(|node| Source { name, path, node }));
         }
         if sources.len() == count && !wildcard::is_pattern(pattern) {
@@ -57,7 +58,8 @@ pub(super) fn find_sources(
 pub(super) fn warn_of_overwrite(sources: &[Source], destination: &str) {
     if let [_, .., last] = sources {
         let names: Vec<_> = sources.iter().map(|source| source.name.to_string_lossy()).collect();
-        let (count, names) = (names.len(), names.join(", "));
+        let count = names.len();
+        let names = names.join(", ");
         cli::warn_with_hint(
             format!("{count} files match for {destination}: using {} of {names}", last.path.display()),
             "name one file, or end the destination with a slash",
@@ -69,7 +71,9 @@ fn expand_wildcards(files: &dyn Files, pattern: &Path) -> cli::Result<Vec<PathBu
     let mut paths = vec![PathBuf::new()];
     for component in pattern {
         let Some(component) = component.to_str().filter(|component| wildcard::is_pattern(component)) else {
-            paths.iter_mut().for_each(|path| path.push(component));
+            for path in paths.iter_mut() {
+                path.push(component);
+            }
             continue;
         };
         for parent in std::mem::take(&mut paths) {
@@ -108,7 +112,8 @@ impl Copy<'_> {
 
     fn copy_content(&self, stage: &mut Stage, from: &Path, to: &Path) -> Result<()> {
         for name in self.files.list(from)? {
-            let (from, to) = (from.join(&name), to.join(&name));
+            let from = from.join(&name);
+            let to = to.join(&name);
             let Some(node) = self.files.get(&from)? else { continue };
             let is_directory = node.is_directory();
             self.add(stage, &to, node)?;

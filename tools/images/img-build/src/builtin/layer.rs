@@ -95,7 +95,7 @@ fn append(
     epoch: u64,
     contents: &Contents,
 ) -> io::Result<()> {
-    let path = path.strip_prefix("/").unwrap_or(path);
+    let path = path.trim_prefix("/");
     let mut header = Header::new_gnu();
     header.set_mode(node.mode);
     header.set_uid(node.owner.0.into());

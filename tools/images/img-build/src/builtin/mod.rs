@@ -65,7 +65,9 @@ pub(crate) fn build(recipe: &Recipe, work_dir: &Path) -> Result<Build> {
         Err(Failure::NeedsBase) => plan(true),
         result => result,
     }?;
-    if let Some(base) = stage.base.as_ref().filter(|_| !stage.assumed_absent.is_empty()) {
+    if !stage.assumed_absent.is_empty()
+        && let Some(base) = &stage.base
+    {
         let paths = stage.assumed_absent.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         cli::info(format!("{} is not read: assuming that it has no {paths}", base.name));
     }
@@ -79,7 +81,8 @@ pub(crate) fn warn_of_overwrites(recipe: &Recipe) {
     else {
         return;
     };
-    let (context, build_args) = (context::BuildContext { root, ignore }, recipe.build_args());
+    let context = context::BuildContext { root, ignore };
+    let build_args = recipe.build_args();
     let mut variables = file.globals.clone();
     for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
         match instruction.keyword.as_str() {
@@ -93,7 +96,8 @@ pub(crate) fn warn_of_overwrites(recipe: &Recipe) {
                 let words = instruction.words(&variables).unwrap_or_default();
                 let [_, destination] = &words[..] else { continue };
                 // Only the builder knows the image's directories, so the same extension has to show a file.
-                let extension = Path::new(destination).extension().filter(|_| !destination.ends_with('/'));
+                let extension =
+                    if destination.ends_with('/') { None } else { Path::new(destination).extension() };
                 if extension.is_some() && extension == Path::new(&words[0]).extension() {
                     copy::warn_of_overwrite(
                         &copy::find_sources(&context, &words[..1], "").unwrap_or_default(),
@@ -127,7 +131,7 @@ fn write(stage: Stage, store: &Store, epoch: u64) -> Result<Build> {
     let mut layers: Vec<_> = base_layers.map(with_oci_type).collect();
     for step in steps {
         let written =
-            (!step.entries.is_empty()).then(|| layer::write(&step.entries, epoch, store)).transpose()?;
+            if step.entries.is_empty() { None } else { Some(layer::write(&step.entries, epoch, store)?) };
         config.add_history(&created, &step.instruction, written.as_ref().map(|(_, diff_id)| diff_id));
         layers.extend(written.map(|(blob, _)| blob));
     }

@@ -18,9 +18,13 @@ struct Change {
 impl Mode {
     pub(super) fn parse(text: &str) -> Option<Self> {
         match u32::from_str_radix(text, 8) {
-            Ok(bits) => (bits <= ALL_BITS).then(|| {
-                Self(vec![Change { operator: '=', scope: ALL_BITS, bits, keeps_executable: false }])
-            }),
+            Ok(bits) => {
+                if bits <= ALL_BITS {
+                    Some(Self(vec![Change { operator: '=', scope: ALL_BITS, bits, keeps_executable: false }]))
+                } else {
+                    None
+                }
+            }
             Err(_) => text.split(',').map(parse_change).collect::<Option<_>>().map(Self),
         }
     }

@@ -102,7 +102,8 @@ impl<'a> Planner<'a> {
         if let Some(stage) = self.planned.get(&index) {
             return Ok(stage.clone());
         }
-        let (file, mut has_own_cmd) = (self.file, false);
+        let file = self.file;
+        let mut has_own_cmd = false;
         let app_files::dockerfile::Stage { from, base, instructions, .. } = &file.stages[index];
         let platform = from.flag("platform", &file.globals)?.map(|text| text.parse()).transpose();
         let mut stage = self.start(base, platform.context(format!("reading line {}", from.line))?)?;
@@ -194,11 +195,10 @@ impl<'a> Planner<'a> {
         }
         let mut detached = stage.detached();
         apply(&mut detached)?;
-        detached
-            .steps
-            .into_iter()
-            .flat_map(|step| step.entries)
-            .try_for_each(|(path, node)| stage.add(&path, node))
+        for (path, node) in detached.steps.into_iter().flat_map(|step| step.entries) {
+            stage.add(&path, node)?;
+        }
+        Ok(())
     }
 
     /// Returns the stage or image of a `COPY --from` in the stage `index`.

@@ -72,7 +72,8 @@ impl Stage {
 
     /// Creates what is missing of the working directory, for the current user.
     pub(super) fn create_working_dir(&mut self, work_dir: &Path) -> Result<()> {
-        let (path, user) = (self.config.settings.working_dir.clone(), self.config.settings.user.clone());
+        let path = self.config.settings.working_dir.clone();
+        let user = self.config.settings.user.clone();
         let owner = match (!user.is_empty()).then(|| self.find_owner(&user, work_dir)) {
             Some(Err(Failure::Other(error))) if self.base_files == BaseFiles::Read => {
                 cli::warn(format!("{error}: a new {path} belongs to root"));
@@ -103,7 +104,10 @@ impl Stage {
     /// Makes the tree valid for a path. The base is not needed below a top-level name that is neither one of a
     /// distribution nor occurs in its configuration and history.
     fn prepare(&mut self, path: &Path) -> Result<()> {
-        let Some(base) = self.base.as_ref().filter(|_| self.base_files == BaseFiles::Skipped) else {
+        if self.base_files != BaseFiles::Skipped {
+            return self.files().map(drop);
+        }
+        let Some(base) = self.base.as_ref() else {
             return self.files().map(drop);
         };
         let Some(top) = path.iter().nth(1).map(|name| name.to_string_lossy()) else { return Ok(()) };
@@ -138,7 +142,9 @@ impl Stage {
             let reason = format!("{} is no directory", existing.display());
             return Err(Error::invalid(format!("creating {}", path.display()), reason).into());
         }
-        missing.iter().try_for_each(|path| self.add(path, Node::directory(owner)))?;
+        for path in missing.iter() {
+            self.add(path, Node::directory(owner))?;
+        }
         Ok(directory)
     }
 
@@ -200,7 +206,8 @@ impl Stage {
 
     /// Returns the text of a file; empty if there is none.
     fn read_text(&mut self, path: &str, work_dir: &Path) -> Result<String> {
-        let (files, mut bytes) = (self.files()?, Vec::new());
+        let files = self.files()?;
+        let mut bytes = Vec::new();
         if let Some(Node { kind: Kind::File(file), .. }) = files.get(&files.resolve(Path::new(path))?)? {
             let contents = Contents::extract([&file].into_iter(), work_dir)?;
             let content = contents.open(&file);

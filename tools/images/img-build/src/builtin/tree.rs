@@ -62,7 +62,8 @@ pub(super) trait Files {
 
     /// Follows all links in a path, as after chroot(2). The result need not exist.
     fn resolve(&self, path: &Path) -> cli::Result<PathBuf> {
-        let (mut resolved, mut rest) = (PathBuf::from("/"), path.to_owned());
+        let mut resolved = PathBuf::from("/");
+        let mut rest = path.to_owned();
         'restart: for _ in 0..=MAX_LINKS_FOLLOWED {
             let mut components = rest.components();
             while let Some(component) = components.next() {
@@ -90,7 +91,9 @@ fn push(path: &mut PathBuf, component: Component) {
 /// Joins two paths, and removes `.` and `..` without looking at any file.
 pub(super) fn join(directory: &str, path: impl AsRef<Path>) -> PathBuf {
     let mut joined = PathBuf::from("/");
-    Path::new(directory).join(path).components().for_each(|component| push(&mut joined, component));
+    for component in Path::new(directory).join(path).components() {
+        push(&mut joined, component);
+    }
     joined
 }
 
@@ -113,7 +116,9 @@ impl Tree {
     /// Reads the layers of an image, the lowest first.
     pub(super) fn read(layers: &[Layer]) -> cli::Result<Self> {
         let mut tree = Self::default();
-        layers.iter().try_for_each(|layer| tree.add_layer(&Rc::new(layer.clone())))?;
+        for layer in layers.iter() {
+            tree.add_layer(&Rc::new(layer.clone()))?;
+        }
         Ok(tree)
     }
 
@@ -122,7 +127,8 @@ impl Tree {
         // Whiteouts hide only what lower layers have, so the new entries wait until the end.
         let mut entries = Vec::new();
         let walked = layer.walk(&Limits::default(), |entry, _| {
-            let (path, mut hard_link) = (absolute(entry.path), None);
+            let path = absolute(entry.path);
+            let mut hard_link = None;
             let kind = match entry.kind {
                 EntryKind::Whiteout | EntryKind::Opaque => {
                     self.clear(&path);
@@ -154,9 +160,9 @@ impl Tree {
             } else {
                 self.resolve(parent)?
             };
-            self.missing_directories(&parent)
-                .into_iter()
-                .for_each(|path| self.insert(path, Node::directory((0, 0))));
+            for path in self.missing_directories(&parent) {
+                self.insert(path, Node::directory((0, 0)));
+            }
             let linked = hard_link.and_then(|target| self.0.get(&target).cloned());
             self.insert(parent.join(name), linked.unwrap_or(node));
         }

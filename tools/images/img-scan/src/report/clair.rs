@@ -15,7 +15,9 @@ pub(super) fn report(scan: &ScanResult) -> Value {
         let (id, version) = distro.split_once('-').unwrap_or((distro, ""));
         json!({"id": "1", "did": id, "name": id, "version": version, "version_id": version, "pretty_name": distro})
     });
-    let (mut packages, mut environments, mut ids_by_purl) = (Map::new(), Map::new(), BTreeMap::new());
+    let mut packages = Map::new();
+    let mut environments = Map::new();
+    let mut ids_by_purl = BTreeMap::new();
     for package in &scan.bom.packages {
         let package_number = *ids_by_purl.entry(package.purl.as_str()).or_insert_with(|| packages.len() + 1);
         let id = package_number.to_string();
@@ -37,7 +39,8 @@ pub(super) fn report(scan: &ScanResult) -> Value {
             package_environments.push(environment);
         }
     }
-    let (mut vulnerabilities, mut package_vulnerabilities) = (Map::new(), Map::new());
+    let mut vulnerabilities = Map::new();
+    let mut package_vulnerabilities = Map::new();
     let applicable_findings =
         scan.findings.iter().filter(|vuln| vuln.finding.status != Status::NotApplicable);
     for (package_number, vuln) in (1_usize..).zip(applicable_findings) {

@@ -64,8 +64,10 @@ fn identifier(name: &str) -> Value {
 /// Returns the image name with a tag or digest, as the schema requires.
 fn image_name(target: &str, digest: Option<&str>) -> String {
     let last_segment = target.rsplit('/').next().unwrap_or(target);
+    if last_segment.contains(':') {
+        return target.to_owned();
+    }
     match digest {
-        _ if last_segment.contains(':') => target.to_owned(),
         Some(digest) => format!("{target}@{digest}"),
         None => format!("{target}:latest"),
     }

@@ -18,7 +18,7 @@ pub(super) fn report(scan: &ScanResult) -> String {
 fn suite(scan: &ScanResult, set: &CoveredSet) -> (String, Vec<TestCase>) {
     let mut vulns_by_purl: BTreeMap<&str, Vec<&Vulnerability>> = BTreeMap::new();
     for vuln in scan.findings {
-        let distro = vuln.package.distro.as_ref().filter(|_| set.kind.is_distro());
+        let distro = if set.kind.is_distro() { vuln.package.distro.as_ref() } else { None };
         let is_in_set = vuln.package.kind == set.kind && distro == set.distro.as_ref();
         if is_in_set && vuln.finding.status != Status::NotApplicable {
             vulns_by_purl.entry(&vuln.package.purl).or_default().push(vuln);

@@ -54,7 +54,8 @@ mod tests {
 
     #[test]
     fn requests_start_while_earlier_ones_hang() {
-        let (started, is_over) = (AtomicU32::new(0), AtomicBool::new(false));
+        let started = AtomicU32::new(0);
+        let is_over = AtomicBool::new(false);
         let hang_until_the_third = || {
             is_over.fetch_or(started.fetch_add(1, Ordering::SeqCst) == 2, Ordering::SeqCst);
             while !is_over.load(Ordering::SeqCst) {

@@ -87,8 +87,10 @@ impl Cluster {
 
     /// Evicts one pod of each Deployment that a turn has left on one node, since Kubernetes moves no pod back.
     pub(super) fn spread_again(&self, before: &Placement, node: &str) -> cli::Result<Vec<String>> {
-        let (moved, now) = (movable_workloads(before, node), self.placement()?);
-        let (workloads, mut evicted) = (now.workloads(), Vec::new());
+        let moved = movable_workloads(before, node);
+        let now = self.placement()?;
+        let workloads = now.workloads();
+        let mut evicted = Vec::new();
         for point in now.single_points() {
             if point.kind == Kind::AllReplicas && moved.contains_key(&point.target) {
                 let pod = workloads[&point.target][0];
@@ -123,7 +125,8 @@ fn movable_workloads(placement: &Placement, node: &str) -> BTreeMap<String, usiz
 
 /// Whether the node had pods of Deployments, and each has a replacement on another node.
 pub(super) fn is_rescheduled(before: &Placement, now: &Placement, node: &str) -> bool {
-    let (expected, workloads) = (movable_workloads(before, node), now.workloads());
+    let expected = movable_workloads(before, node);
+    let workloads = now.workloads();
     let elsewhere =
         |name| workloads.get(name).into_iter().flatten().filter(|pod| pod.spec.node_name != node).count();
     !expected.is_empty() && expected.iter().all(|(name, count)| elsewhere(name) >= *count)

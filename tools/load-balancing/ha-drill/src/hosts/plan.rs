@@ -26,15 +26,17 @@ pub(super) fn plan_turn(drill: &Drill, host: &Host) -> cli::Result<DrillHost> {
     let (fatal, tolerated): (Vec<_>, Vec<_>) = points.into_iter().partition(is_fatal);
     let fault = Fault::new(drill, host);
     let mut reasons: Vec<_> = fatal.into_iter().map(|point| point.description).collect();
-    reasons.extend(is_this_machine(host).then(|| format!("ha-drill runs on {}", host.name)));
+    if is_this_machine(host) {
+        reasons.push(format!("ha-drill runs on {}", host.name));
+    }
     reasons.extend(fault.check().err());
     Ok(DrillHost {
         host: host.name.clone(),
         fault: fault.name(),
         duration_ms: fault.duration.as_secs() * 1000,
         notes: tolerated.into_iter().map(|point| point.description).collect(),
-        error: (!reasons.is_empty()).then(|| "refused".to_owned()),
-        why: (!reasons.is_empty()).then(|| reasons.join("; ")),
+        error: if reasons.is_empty() { None } else { Some("refused".to_owned()) },
+        why: if reasons.is_empty() { None } else { Some(reasons.join("; ")) },
         ..DrillHost::default()
     })
 }

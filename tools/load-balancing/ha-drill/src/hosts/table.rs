@@ -22,7 +22,9 @@ pub(super) fn render(turns: &[DrillHost]) -> String {
         cells.join("  ").trim_end().to_owned()
     };
     let mut lines: Vec<_> = rows.iter().map(line).collect();
-    lines.extend((!clients.is_empty()).then(|| LEGEND.to_owned()));
+    if !clients.is_empty() {
+        lines.push(LEGEND.to_owned());
+    }
     for turn in turns {
         lines.extend(turn.why.iter().map(|why| format!("{}: {why}", turn.host)));
         lines.extend(turn.notes.iter().map(|note| format!("{}: note: {note}", turn.host)));

@@ -63,7 +63,8 @@ impl Drill<'_> {
             }
             check()
         };
-        let (started_at, progress) = (Instant::now(), cli::Progress::default());
+        let started_at = Instant::now();
+        let progress = cli::Progress::default();
         while !self.stop.is_requested() {
             match check_all() {
                 Err(error)
@@ -120,7 +121,8 @@ impl Drill<'_> {
             .map(|(name, samples)| samples.summarize(name, state.started_at, state.fault.duration))
             .collect();
         if let Err((code, why)) = result.and_then(|()| judge(turn, self.options.max_failed)) {
-            (turn.error, turn.why) = (Some(code.to_owned()), Some(why));
+            turn.error = Some(code.to_owned());
+            turn.why = Some(why);
         }
         Ok(())
     }

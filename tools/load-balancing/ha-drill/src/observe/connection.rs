@@ -74,7 +74,7 @@ impl Connection {
             Reuse::Always => Client::new(&self.config.with_http2()),
         };
         let client = client?.without_retries();
-        self.kept = (self.reuse == Reuse::Always).then(|| client.clone());
+        self.kept = if self.reuse == Reuse::Always { Some(client.clone()) } else { None };
         Ok(client)
     }
 

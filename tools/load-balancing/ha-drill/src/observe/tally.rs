@@ -72,7 +72,8 @@ impl Tally {
         // A failure extends the gap too, so that an outage counts even if it outlasts the observation.
         let gap = finished_at.duration_since(self.last_success_at);
         if gap > self.longest_gap {
-            (self.longest_gap, self.longest_gap_started_at) = (gap, self.last_success_at);
+            self.longest_gap = gap;
+            self.longest_gap_started_at = self.last_success_at;
         }
         let failure = match result {
             Ok(success) => {

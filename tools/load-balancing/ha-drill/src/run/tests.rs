@@ -75,7 +75,8 @@ const HEAL_SCRIPT: &str = r#"rm -f "$1/broken""#;
 /// Asserts that the outage covers the requests that the server has dropped, whose times depend on the load.
 fn assert_outage_covers_failures(run: &DrillRun, samples: &[Sample]) {
     let mut dropped = samples.iter().filter(|sample| sample.error == Some("eof"));
-    let (first, last) = (dropped.next().unwrap(), dropped.next_back().unwrap());
+    let first = dropped.next().unwrap();
+    let last = dropped.next_back().unwrap();
     assert!(run.outage_ms >= ms_since(last.started_at, first.finished_at), "{run:?}");
 }
 

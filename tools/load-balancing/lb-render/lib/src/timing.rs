@@ -79,7 +79,8 @@ impl Timing {
 
     /// Predicts the outage for each kind of fault.
     pub fn predictions(&self) -> Vec<Prediction> {
-        let (graceful_outage, silent_outage) = (self.graceful_outage(), self.silent_outage());
+        let graceful_outage = self.graceful_outage();
+        let silent_outage = self.silent_outage();
         let case = |case: &str, outage: &OutageRange, explanation: &str| Prediction {
             case: case.into(),
             min_ms: round_ms(outage.min_ms),

@@ -47,14 +47,14 @@ impl Bulk {
         let explicit_id = row.strip_prefix(ID_PREFIX).and_then(|rest| {
             let end = find_closing_quote(rest).filter(|end| *end > 0)?;
             // Skip the comma if more fields follow.
-            let other_fields = rest[end + 1..].strip_prefix(b",").unwrap_or(&rest[end + 1..]);
+            let other_fields = rest[end + 1..].trim_prefix(b",");
             Some((&rest[..end], other_fields))
         });
         self.body.extend_from_slice(b"{\"create\":{");
         if let Some(index) = index {
-            ["\"_index\":\"", index, "\","]
-                .iter()
-                .for_each(|part| self.body.extend_from_slice(part.as_bytes()));
+            for part in &["\"_index\":\"", index, "\","] {
+                self.body.extend_from_slice(part.as_bytes());
+            }
         }
         let id_start = self.body.len();
         self.body.extend_from_slice(&ID_PREFIX[1..]);
@@ -144,7 +144,8 @@ fn move_id_first(row: &[u8]) -> Cow<'_, [u8]> {
     if row.starts_with(ID_PREFIX) || memchr::memmem::find(row, b"\"_id\"").is_none() {
         return row.into();
     }
-    let (mut id, mut other_fields) = (None, Vec::new());
+    let mut id = None;
+    let mut other_fields = Vec::new();
     let parse_result = ndjson::for_each_field(row, |name, value| {
         let raw_value = match value {
             Value::Missing | Value::Null => "null",

@@ -119,7 +119,8 @@ impl Index {
         gzip: bool,
     ) -> Self {
         let path = index.map_or_default(|index| format!("/{}", percent_encode(index, "")));
-        let (url, is_routed) = (format!("{server}{path}/_bulk?{FILTER_PATH}"), index.is_none());
+        let url = format!("{server}{path}/_bulk?{FILTER_PATH}");
+        let is_routed = index.is_none();
         Self {
             client,
             url,
@@ -255,7 +256,8 @@ fn record_outcomes(
     tries: u32,
     is_routed: bool,
 ) -> Result<(Vec<usize>, String), Error> {
-    let (mut retry_indices, mut last_reason) = (Vec::new(), String::new());
+    let mut retry_indices = Vec::new();
+    let mut last_reason = String::new();
     let server_works =
         report.created + report.duplicates > 0 || indices.len() <= MAX_SINGLE_REJECTIONS as usize;
     let blames_documents = server_works

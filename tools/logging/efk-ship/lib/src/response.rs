@@ -74,8 +74,8 @@ struct ErrorCause {
 
 impl ErrorCause {
     fn is_of_cluster(&self) -> bool {
-        let (kind, reason) =
-            (self.kind.as_deref().unwrap_or_default(), self.reason.as_deref().unwrap_or_default());
+        let kind = self.kind.as_deref().unwrap_or_default();
+        let reason = self.reason.as_deref().unwrap_or_default();
         // A parsing error quotes the document, which may say anything.
         !kind.contains("pars")
             && (CLUSTER_ERROR_TYPES.contains(&kind)
@@ -111,7 +111,7 @@ pub fn parse_outcomes(body: &[u8]) -> serde_json::Result<Vec<Outcome>> {
 /// else.
 fn count_if_all_created(body: &[u8]) -> Option<usize> {
     const CREATED_ITEM: &[u8] = b"{\"create\":{\"status\":201}},";
-    let items = body.strip_prefix(b"{\"items\":[")?.strip_suffix(b"]}")?;
+    let items = body.strip_circumfix(b"{\"items\":[", b"]}")?;
     let (leading_items, last_item) =
         items.split_at_checked(items.len().checked_sub(CREATED_ITEM.len() - 1)?)?;
     let all_created = CREATED_ITEM.starts_with(last_item)

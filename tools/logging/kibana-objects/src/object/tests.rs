@@ -50,7 +50,8 @@ fn round_trips_through_the_wire_format() {
 
 #[test]
 fn ignores_fields_that_the_server_adds_or_renames() {
-    let (desired, live) = (dashboard(), simulate_import(&dashboard()));
+    let desired = dashboard();
+    let live = simulate_import(&dashboard());
     assert!(is_superset(&normalize(&live), &normalize(&desired)));
     assert!(Mark::from_object(&live).unwrap().matches(&live));
 }
@@ -132,14 +133,13 @@ fn splits_the_mark_from_the_description() {
 fn every_significant_key_occurs_in_rendered_objects() {
     fn collect_keys(value: &Value, keys: &mut BTreeSet<String>) {
         keys.extend(value.as_object().into_iter().flat_map(Map::keys).cloned());
-        value
-            .as_object()
-            .into_iter()
-            .flat_map(Map::values)
-            .chain(array_items(value))
-            .for_each(|child| collect_keys(child, keys));
+        for child in value.as_object().into_iter().flat_map(Map::values).chain(array_items(value)) {
+            collect_keys(child, keys);
+        }
     }
     let mut keys = BTreeSet::from(["tabs".to_owned()]);
-    rendered_objects().iter().for_each(|object| collect_keys(&normalize(object), &mut keys));
+    for object in &rendered_objects() {
+        collect_keys(&normalize(object), &mut keys);
+    }
     assert_eq!(SIGNIFICANT_KEYS.iter().filter(|name| !keys.contains(**name)).collect::<Vec<_>>(), [&""; 0]);
 }

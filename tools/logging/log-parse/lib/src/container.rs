@@ -32,7 +32,11 @@ pub(crate) fn parse_docker(line: &str) -> Option<(Envelope<'_>, Cow<'_, str>)> {
     if !line.starts_with("{\"log\":") {
         return None;
     }
-    let (mut text, mut stream, mut time, mut attributes, mut is_other) = (None, None, None, None, false);
+    let mut text = None;
+    let mut stream = None;
+    let mut time = None;
+    let mut attributes = None;
+    let mut is_other = false;
     let result = ndjson::for_each_field(line.as_bytes(), |name, value| match (name.as_plain_str(), value) {
         (Some("log"), Value::Text(value)) => text = Some(value.decode()),
         (Some("stream"), Value::Text(value)) => stream = value.as_plain_str(),

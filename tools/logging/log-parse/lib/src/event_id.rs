@@ -16,7 +16,7 @@ pub(crate) fn write(file_id: &str, offset: u64, line: &[u8], out: &mut Vec<u8>) 
 #[expect(clippy::cast_possible_truncation, reason = "both halves of a product are taken")]
 fn hash_line(line: &[u8]) -> u64 {
     let (words, rest) = line[..line.len().min(64)].as_chunks();
-    let last_word = (!rest.is_empty()).then(|| ndjson::load_short(rest) as u64);
+    let last_word = if rest.is_empty() { None } else { Some(ndjson::load_short(rest) as u64) };
     let words = words.iter().copied().map(u64::from_le_bytes).chain(last_word);
     words.fold(line.len() as u64, |hash, word| {
         let product = u128::from(hash ^ word ^ 0x9e37_79b9_7f4a_7c15) * 0xd6e8_feb8_6659_fd93;

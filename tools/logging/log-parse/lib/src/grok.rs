@@ -35,8 +35,10 @@ impl Fault for RuleError {
     }
 
     fn hint(&self) -> Option<String> {
-        matches!(self, Self::UnknownPattern(_))
-            .then(|| "--list-patterns shows the known ones; --patterns FILE adds your own".to_owned())
+        if !matches!(self, Self::UnknownPattern(_)) {
+            return None;
+        }
+        Some("--list-patterns shows the known ones; --patterns FILE adds your own".to_owned())
     }
 }
 
@@ -151,6 +153,9 @@ fn split_reference(text: &str) -> Option<(&str, Option<&str>, &str)> {
 /// Splits `(?<field>` or `(?P<field>` from the text.
 fn split_named_group(text: &str) -> Option<(&str, &str)> {
     let group = text.strip_prefix("(?<").or_else(|| text.strip_prefix("(?P<"))?;
-    let (field, rest) = group.split_once('>').filter(|_| !group.starts_with(['=', '!', '>']))?;
+    if group.starts_with(['=', '!', '>']) {
+        return None;
+    }
+    let (field, rest) = group.split_once('>')?;
     Some((field.split(':').next()?, rest))
 }

@@ -115,7 +115,10 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
     let bytes = &header.as_bytes()[..header.len().min(MAX_HEADER_BYTES)];
     let is_delimiter =
         |byte: &u8| matches!(byte, b' ' | b'\t' | b'[' | b']' | b'{' | b'}' | b'<' | b'>' | b'|');
-    let (mut end, mut depth, mut numbers, mut is_header) = (0, 0_u32, 0, has_time);
+    let mut end = 0;
+    let mut depth = 0_u32;
+    let mut numbers = 0;
+    let mut is_header = has_time;
     for _ in 0..MAX_HEADER_WORDS {
         let start = end + bytes[end..].iter().position(|byte| !is_delimiter(byte))?;
         let before = &bytes[end..start];
@@ -125,7 +128,8 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             _ => depth,
         });
         end = bytes[start..].iter().position(is_delimiter).map_or(bytes.len(), |length| start + length);
-        let (word, after) = (header.get(start..end)?, &header.as_bytes()[end..]);
+        let word = header.get(start..end)?;
+        let after = &header.as_bytes()[end..];
         let first = bytes[start];
         if first.is_ascii_digit() || !first.is_ascii_alphabetic() && word.len() <= 3 {
             numbers += usize::from(first.is_ascii_digit());
@@ -158,7 +162,9 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         let name = word.split([':', '/', ',']).next().unwrap_or_default();
         let is_label = word.len() == name.len() + 1 && word.ends_with(':') && (has_time || start == 0);
         // A Go panic gets its level as a stack trace.
-        if let Some(level) = Level::from_word(name).filter(|_| word != "panic:") {
+        if let Some(level) = Level::from_word(name)
+            && word != "panic:"
+        {
             if is_capitals(name) || is_label || is_set_off && name == word {
                 return Some(level);
             }

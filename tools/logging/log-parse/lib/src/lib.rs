@@ -47,7 +47,8 @@ const TEST_NOW: &str = "2026-02-01T00:00:00Z";
 /// Parses a whole log, for tests.
 #[cfg(test)]
 fn parse_all(options: Options, lines: &[u8]) -> (Vec<serde_json::Value>, Counts) {
-    let (mut parser, mut rows) = (LogParser::new(options, TEST_NOW), Vec::new());
+    let mut parser = LogParser::new(options, TEST_NOW);
+    let mut rows = Vec::new();
     parser.parse_batch(&monitoring_records::LogLines::default(), lines, &mut rows);
     parser.flush(&mut rows);
     let events = serde_json::Deserializer::from_slice(&rows).into_iter().map(Result::unwrap).collect();

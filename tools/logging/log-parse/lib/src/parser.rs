@@ -130,7 +130,9 @@ impl LogParser {
         let mut log = match self.logs.remove(&header.path) {
             Some(log) if log.pending.header.host == header.host => log,
             other_hosts_log => {
-                other_hosts_log.into_iter().for_each(|mut log| self.flush_log(&mut log, rows));
+                if let Some(mut log) = other_hosts_log {
+                    self.flush_log(&mut log, rows);
+                }
                 let header =
                     LogLines { path: header.path.clone(), host: header.host.clone(), ..LogLines::default() };
                 self.open_log(PendingEvents { header, ..PendingEvents::default() })
@@ -144,10 +146,12 @@ impl LogParser {
         // Most batches are valid UTF-8, and validating a batch at once is faster than line by line.
         let batch_text = simdutf8::basic::from_utf8(lines).ok();
         let mut start = 0;
-        let unterminated_end = (!lines.is_empty() && !lines.ends_with(b"\n")).then_some(lines.len());
+        let unterminated_end =
+            if !lines.is_empty() && !lines.ends_with(b"\n") { Some(lines.len()) } else { None };
         for end in memchr::memchr_iter(b'\n', lines).chain(unterminated_end) {
             let range = start..end - usize::from(lines[start..end].ends_with(b"\r"));
-            let (offset, bytes) = (header.offset + start as u64, &lines[range.clone()]);
+            let offset = header.offset + start as u64;
+            let bytes = &lines[range.clone()];
             match batch_text {
                 Some(batch_text) => self.parse_line(&mut log, offset, bytes, &batch_text[range], rows),
                 None => self.parse_line(&mut log, offset, bytes, &String::from_utf8_lossy(bytes), rows),
@@ -199,7 +203,7 @@ impl LogParser {
             (envelope, bytes.get(start..).unwrap_or_default(), &text[start..])
         } else if let Some((envelope, message)) = container::parse_docker(text) {
             docker_line = message;
-            let message = docker_line.strip_suffix('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
+            let message = docker_line.strip_suffix('\n').map(|line| line.trim_suffix('\r'));
             let message = message.unwrap_or(&docker_line);
             (envelope, message.as_bytes(), message)
         } else {
@@ -304,9 +308,10 @@ impl LogParser {
         line: &str,
         rows: &mut Vec<u8>,
     ) {
-        let (pending, suffix) =
-            (&mut log.pending.streams[stream as usize], &log.row_suffixes[stream as usize]);
-        let (start, id) = (rows.len(), &log.pending.header.id);
+        let pending = &mut log.pending.streams[stream as usize];
+        let suffix = &log.row_suffixes[stream as usize];
+        let start = rows.len();
+        let id = &log.pending.header.id;
         let shape_cache = &mut log.shape_cache;
         rows.push(b'{');
         let entry = if let EventStart::Line { envelope: None, .. } = event_start {
@@ -352,8 +357,8 @@ impl LogParser {
     /// Whether the line belongs to the pending event. If so, follows it in the event's stack trace.
     #[inline]
     fn continues(&self, format: &LogFormat, pending: &mut PendingStream, line: &str) -> bool {
-        let (is_routine, is_severe) =
-            (pending.standing == Standing::Routine, pending.standing == Standing::Severe);
+        let is_routine = pending.standing == Standing::Routine;
+        let is_severe = pending.standing == Standing::Severe;
         let (continuation, trace) = pending.trace.next(line, is_routine, is_severe);
         let rule_match = || RuleMatch::find(&format.rules, line);
         let is_continuation = match (&format.multiline_start, continuation) {
@@ -381,24 +386,31 @@ impl LogParser {
         needs_time: bool,
         out: &mut Vec<u8>,
     ) -> Entry<'a> {
-        let clock = needs_time.then_some(&self.clock);
+        let clock = if needs_time { Some(&self.clock) } else { None };
         if let Some(fields) = RuleMatch::find(rules, line) {
             return fields.write(line, clock, out);
         }
-        let json = line.starts_with('{').then(|| self.json_parser.parse(line, shape_cache, clock, out));
+        let json = if line.starts_with('{') {
+            Some(self.json_parser.parse(line, shape_cache, clock, out))
+        } else {
+            None
+        };
         json.flatten().unwrap_or_else(|| formats::parse(line, &self.clock, out))
     }
 
     #[inline]
     fn count_event(&mut self, entry: &Entry, line: &str) -> Standing {
         self.counts.last_format = Some(entry.format);
-        let standing = match entry.level {
-            _ if self.options.drop_patterns.iter().any(|pattern| pattern.is_match(line)) => Standing::Dropped,
-            EventLevel::Known(level) if Some(level) < self.options.min_level => Standing::Dropped,
-            EventLevel::Known(Level::Info | Level::Notice) => Standing::Routine,
-            EventLevel::Known(Level::Debug) | EventLevel::Written => Standing::Other,
-            EventLevel::Known(_) => Standing::Severe,
-            EventLevel::Absent => Standing::Unrated,
+        let standing = if self.options.drop_patterns.iter().any(|pattern| pattern.is_match(line)) {
+            Standing::Dropped
+        } else {
+            match entry.level {
+                EventLevel::Known(level) if Some(level) < self.options.min_level => Standing::Dropped,
+                EventLevel::Known(Level::Info | Level::Notice) => Standing::Routine,
+                EventLevel::Known(Level::Debug) | EventLevel::Written => Standing::Other,
+                EventLevel::Known(_) => Standing::Severe,
+                EventLevel::Absent => Standing::Unrated,
+            }
         };
         if standing == Standing::Dropped {
             self.counts.dropped_events += 1;

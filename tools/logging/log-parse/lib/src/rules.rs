@@ -76,7 +76,8 @@ impl Rule {
         let mut fields: Vec<(&str, &str)> = Vec::with_capacity(self.fields.len());
         let mut collect = |value_of: &dyn Fn(usize) -> Option<&'a str>| {
             for (number, name) in &self.fields {
-                let value = value_of(*number).filter(|_| fields.iter().all(|(other, _)| other != name));
+                let value =
+                    if fields.iter().all(|(other, _)| other != name) { value_of(*number) } else { None };
                 fields.extend(value.map(|value| (name.as_str(), value)));
             }
         };
@@ -146,7 +147,7 @@ impl<'r, 'a> RuleMatch<'r, 'a> {
 
 /// Splits Logstash's `[client][ip]` into its names.
 fn path_of(field: &str) -> Vec<&str> {
-    let inner = field.strip_prefix('[').and_then(|field| field.strip_suffix(']'));
+    let inner = field.strip_circumfix('[', ']');
     inner.map_or_else(|| vec![field], |inner| inner.split("][").collect())
 }
 

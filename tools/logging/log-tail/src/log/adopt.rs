@@ -74,7 +74,10 @@ impl<'a> FileScan<'a> {
             segment.file.as_ref().is_some_and(is_copy_of)
         };
         let is_skipped = !is_current && self.current.is_some_and(|index| is_copy(&segments[index]));
-        let Some(id_seed) = id_seed.filter(|_| !is_skipped) else { return Ok(()) };
+        if is_skipped {
+            return Ok(());
+        }
+        let Some(id_seed) = id_seed else { return Ok(()) };
         if !is_current {
             self.settle_empty_segment();
         }

@@ -45,7 +45,7 @@ impl Log {
             let is_rotated = |file: &ListedFile| {
                 file.age != Age::Current && inode_if_continued(segment, &file.path, temp_dir).is_some()
             };
-            let scheme = scheme.filter(|_| !files.iter().any(is_rotated));
+            let scheme = if files.iter().any(is_rotated) { None } else { scheme };
             has_learned |= scheme.is_some();
             self.schemes.extend(scheme);
         }
@@ -87,5 +87,5 @@ fn inode_if_continued(segment: &Segment, path: &Path, temp_dir: &Path) -> Option
         return None;
     }
     let file = decompress(File::open(path).ok()?, temp_dir).ok()?;
-    segment.position.matches(&file).then_some(inode)
+    if segment.position.matches(&file) { Some(inode) } else { None }
 }

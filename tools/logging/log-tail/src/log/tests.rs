@@ -163,10 +163,10 @@ fn a_log_deleted_between_runs_is_a_loss_unless_its_container_had_ended() {
         fs::create_dir_all(log.path.parent().unwrap()).unwrap();
         fs::write(&log.path, "one\n").unwrap();
         let open = |log: &Log| File::options().append(true).open(&log.path).unwrap();
-        let _writer = (!is_closed).then(|| open(&log));
+        let _writer = if is_closed { None } else { Some(open(&log)) };
         scan(&mut log);
         assert_eq!(read_all_lines(&mut log), "one\n");
-        let _next_writer = is_reopened.then(|| open(&log));
+        let _next_writer = if is_reopened { Some(open(&log)) } else { None };
         let mut log = reload(&restart(&log));
         fs::remove_file(&log.path).unwrap();
         expire(&mut log.segments[0]);

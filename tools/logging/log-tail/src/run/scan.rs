@@ -19,7 +19,8 @@ const NO_MATCH_MESSAGE: &str = "no file matches yet";
 impl Tailer<'_> {
     /// Expands the patterns to find new logs, scans the files of each log, and reports losses.
     pub(super) fn scan(&mut self, is_last: bool) {
-        let (logged_warnings, mut unreadable_paths) = (&mut self.logged_warnings, HashSet::new());
+        let logged_warnings = &mut self.logged_warnings;
+        let mut unreadable_paths = HashSet::new();
         let mut warn_once = |path: &Path, error: &io::Error| {
             // A log that does not exist yet, a socket or a device has no lines to miss.
             if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Unsupported) {
@@ -29,7 +30,8 @@ impl Tailer<'_> {
         };
         let mut matched_paths = BTreeSet::new();
         // Take the opened files first, so that each is either listed below or deleted.
-        let (mut opened_files, selection) = (self.scanner.take(), &self.args.selection);
+        let mut opened_files = self.scanner.take();
+        let selection = &self.args.selection;
         for pattern in &selection.logs {
             let log_paths = selection.find_logs(pattern, &mut |_, _| (), &mut warn_once);
             if log_paths.is_empty() {
@@ -53,8 +55,9 @@ impl Tailer<'_> {
             .as_deref()
             .and_then(Path::parent)
             .filter(|directory| !directory.as_os_str().is_empty());
-        let (host, max_deleted_bytes, from_end) =
-            (&*self.host, self.args.max_deleted_bytes.bytes, self.from_end);
+        let host = &*self.host;
+        let max_deleted_bytes = self.args.max_deleted_bytes.bytes;
+        let from_end = self.from_end;
         self.closes_quiet_files = !fits_open_file_limit(matched_paths.len());
         let options = ScanOptions {
             host,
@@ -72,7 +75,9 @@ impl Tailer<'_> {
             &mut directories,
             options.temp_dir,
         );
-        directories.errors.iter().for_each(|(path, error)| warn_once(path, error));
+        for (path, error) in &directories.errors {
+            warn_once(path, error);
+        }
         let mut all_losses = Vec::new();
         for (index, (log, files)) in self.state.logs.iter_mut().zip(files).enumerate() {
             let Some(files) = files else {

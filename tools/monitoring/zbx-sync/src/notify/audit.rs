@@ -54,7 +54,8 @@ fn may_cover(filter: &Value, group_id: &Value) -> bool {
             .filter(|it| it["conditiontype"] == "0" && it["operator"] == operator);
         conditions.map(|condition| &condition["value"]).collect()
     };
-    let (required, excluded) = (groups("0"), groups("1"));
+    let required = groups("0");
+    let excluded = groups("1");
     filter["evaltype"] == "2"
         || filter["evaltype"] == "3"
         || !excluded.contains(&group_id) && (required.is_empty() || required.contains(&group_id))

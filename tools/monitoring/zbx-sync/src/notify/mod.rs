@@ -130,7 +130,9 @@ pub(crate) fn run(args: &NotifyArgs, out: &mut Out) -> Result {
 }
 
 fn emit_changes(changes: &[Change], out: &mut Out) -> Result<()> {
-    changes.iter().try_for_each(|change| out.emit(change))?;
+    for change in changes {
+        out.emit(change)?;
+    }
     out.flush()
 }
 

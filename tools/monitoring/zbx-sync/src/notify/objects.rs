@@ -70,10 +70,9 @@ impl<'a> Objects<'a> {
     pub(super) fn ensure(&mut self, kind: &Kind, name: &str, mut desired: Value) -> Result<Value> {
         self.kept.push((kind.api, name.to_owned()));
         let mut query = json!({"output": "extend", "filter": {kind.name: name}});
-        SELECTORS
-            .iter()
-            .filter(|(field, _)| desired.get(field).is_some())
-            .for_each(|(_, selector)| query[selector] = "extend".into());
+        for (_, selector) in SELECTORS.iter().filter(|(field, _)| desired.get(field).is_some()) {
+            query[selector] = "extend".into();
+        }
         let Some(mut live) = self.server.query_list::<Value>(&format!("{}.get", kind.api), &query)?.pop()
         else {
             desired[kind.name] = name.into();
@@ -139,10 +138,8 @@ impl<'a> Objects<'a> {
         parameters: &Value,
         diff: Option<String>,
     ) -> Result<Value> {
-        let (target, method) = (
-            format!("{} {name}", kind.api),
-            format!("{}.{}", kind.api, json!(action).as_str().unwrap_or_default()),
-        );
+        let target = format!("{} {name}", kind.api);
+        let method = format!("{}.{}", kind.api, json!(action).as_str().unwrap_or_default());
         let result = self
             .is_writing
             .then(|| self.server.api.mutate(&method, parameters))
@@ -164,7 +161,7 @@ impl<'a> Objects<'a> {
 fn is_own_suffix(suffix: &str) -> bool {
     let words: Vec<_> = suffix.split_whitespace().collect();
     let rest = if let ["route", _, rest @ ..] = &words[..] { rest } else { &words };
-    let rest = rest.strip_suffix(&["resend"]).unwrap_or(rest);
+    let rest = rest.trim_suffix(&["resend"]);
     matches!(rest, [] | ["mail" | "webhook" | "heartbeat" | "critical" | "warning"])
 }
 

@@ -92,7 +92,8 @@ pub(super) fn active(server: &Server, platform: &Platform) -> Result<Vec<Finding
 pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
     let invalid = |reason: &str| Error::invalid("reading arguments", reason);
     let platform = args.platform.document()?.ok_or_else(|| invalid("--platform must name a document"))?;
-    let (object, is_host) = (&args.object, platform.host(&args.object).is_some());
+    let object = &args.object;
+    let is_host = platform.host(&args.object).is_some();
     let is_url = platform.monitoring.iter().any(|monitoring| monitoring.urls.contains(object));
     let is_name = |name: &str| {
         !name.is_empty()
@@ -137,15 +138,19 @@ fn create(
         "host.get",
         &json!({"output": ["hostid"], "groupids": [group_id], "filter": {"host": object}}),
     )?;
-    let (equals, any_tag) = (0, 2);
+    let equals = 0;
+    let any_tag = 2;
     let tags: Vec<_> =
         ["object", "namespace"].map(|tag| json!({"tag": tag, "operator": equals, "value": object})).into();
     let mut scopes = vec![json!({"groups": [{"groupid": group_id}], "tags_evaltype": any_tag, "tags": tags})];
     // A host has problems of its own, and the cluster has others about it.
-    scopes.extend((!hosts.is_empty()).then(|| json!({"hosts": hosts})));
+    if !hosts.is_empty() {
+        scopes.push(json!({"hosts": hosts}));
+    }
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     // Zabbix counts whole minutes.
-    let (start, end) = (now.as_secs() / 60 * 60 - 60, (now + duration).as_secs().div_ceil(60) * 60);
+    let start = now.as_secs() / 60 * 60 - 60;
+    let end = (now + duration).as_secs().div_ceil(60) * 60;
     for (number, scope) in scopes.iter_mut().enumerate() {
         scope["name"] = format!("{}{:x}-{number}", name_prefix(platform), now.as_micros()).into();
         scope["description"] = format!("{object}\n{reason}").into();

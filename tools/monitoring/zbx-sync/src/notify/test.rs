@@ -81,12 +81,10 @@ impl Test<'_> {
             Ok(Reply::Redirect(proxy)) => self.sender.send(Some(&proxy), &request, 1),
             reply => reply,
         };
-        reply
-            .err()
-            .into_iter()
-            .flatten()
-            .next()
-            .map_or(Ok(()), |(server, error)| Err(error).context(format!("asking {server}")))
+        if let Some((server, error)) = reply.err().into_iter().flatten().next() {
+            return Err(error).context(format!("asking {server}"));
+        }
+        Ok(())
     }
 
     /// Returns the ID of the latest test's event; null if there was none.
@@ -104,7 +102,8 @@ impl Test<'_> {
             return Err(Error::invalid(format!("looking for the host {}", self.host), "Zabbix lacks it")
                 .hint("run `cluster-up --part monitoring`"));
         }
-        let (earlier_event, sent_at) = (self.last_event(&triggers)?, Instant::now());
+        let earlier_event = self.last_event(&triggers)?;
+        let sent_at = Instant::now();
         self.send("An operator is testing that problems reach you.")?;
         while !self.context.stop.sleep(POLL_INTERVAL) {
             let event = self.last_event(&triggers)?;

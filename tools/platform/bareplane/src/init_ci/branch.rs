@@ -9,7 +9,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn git(args: &[&str]) -> Option<String> {
     let output = process::run(Command::new("git").args(args), &RunOptions::with_timeout(TIMEOUT)).ok()?;
-    output.exit.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    if !output.exit.success() {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 /// Returns the default branch of the remote `origin`. Without one, it guesses, with a warning.

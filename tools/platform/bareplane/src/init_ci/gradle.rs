@@ -155,7 +155,7 @@ fn find_packaging(own_script: &str, shared_scripts: &str, main_classes: &[String
     {
         Some(Packaging::Distribution(name.to_owned()))
     } else {
-        own_script.contains("Main-Class").then_some(Packaging::Archive(None))
+        if own_script.contains("Main-Class") { Some(Packaging::Archive(None)) } else { None }
     }
 }
 
@@ -219,7 +219,11 @@ impl Project {
             directory: directory.to_owned(),
             java,
             is_java_stated: stated_java.is_some(),
-            obstacle: packaging.is_none().then(|| (format!("no known plugin makes {id} runnable"), hint)),
+            obstacle: if packaging.is_none() {
+                Some((format!("no known plugin makes {id} runnable"), hint))
+            } else {
+                None
+            },
             has_packaging_plugin: packaging.is_some(),
             has_main_method: !main_classes.is_empty(),
             build: build(directory, path, java, packaging.unwrap_or(Packaging::Archive(None))),

@@ -48,7 +48,7 @@ pub(super) fn example(name: &str) -> Application {
 fn enforced_java(pom: &str) -> Option<u32> {
     let rule = pom.split_once("<requireJavaVersion>")?.1.split_once("</requireJavaVersion>")?.0;
     let range = rule.split_once("<version>")?.1.trim_start().trim_start_matches(['[', '(']);
-    sources::leading_number(range.strip_prefix("1.").unwrap_or(range))
+    sources::leading_number(range.trim_prefix("1."))
 }
 
 fn describe(module: &Module, signs_artifacts: bool, enforced_java: Option<u32>) -> Application {

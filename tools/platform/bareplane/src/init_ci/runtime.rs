@@ -90,7 +90,7 @@ fn outermost_directories(paths: &[String]) -> BTreeSet<String> {
         let directory = if name.is_empty() || name.contains('.') { parent } else { path };
         let is_usable =
             directory.starts_with('/') && !["tmp", "dev", "app", ""].contains(&directory.split('/').nth(1)?);
-        is_usable.then(|| directory.to_owned())
+        if is_usable { Some(directory.to_owned()) } else { None }
     };
     let directories: BTreeSet<_> = paths.iter().filter_map(directory_of).collect();
     let is_inner =

@@ -15,7 +15,8 @@ pub(super) fn read(path: &Path) -> String {
 
 /// Returns the files in and below a directory, in order. Links are not followed.
 pub(super) fn files_below(directory: &Path) -> Vec<PathBuf> {
-    let (mut files, mut directories) = (Vec::new(), vec![directory.to_owned()]);
+    let mut files = Vec::new();
+    let mut directories = vec![directory.to_owned()];
     while files.len() < MAX_FILES
         && let Some(directory) = directories.pop()
     {

@@ -19,8 +19,8 @@ fn max_age(schedule: &str) -> Duration {
 pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
     let schedule = survey.platform.cluster.backup.schedule.as_str();
     let planes = survey.results(survey.platform.control_planes(), "ages", report);
-    let scheduled = survey.platform.control_planes().filter(|_| schedule != "off");
-    for (host, units) in survey.results(scheduled, "units", report) {
+    let scheduled = if schedule == "off" { Vec::new() } else { survey.platform.control_planes().collect() };
+    for (host, units) in survey.results(scheduled.into_iter(), "units", report) {
         if survey.require_units(host, units, &["bareplane-backup.timer"], report)
             && let Some(why) = last_failure(survey, host, schedule)
         {
@@ -34,10 +34,13 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
         }
     }
     if survey.platform.monitor().is_some() {
-        planes.iter().for_each(|(host, _)| judge_zabbix_dump(survey, host, report));
+        for (host, _) in planes.iter() {
+            judge_zabbix_dump(survey, host, report);
+        }
     }
 
-    let (cluster, next) = (&survey.platform.cluster.name, survey.ssh("", "systemctl start bareplane-backup"));
+    let cluster = &survey.platform.cluster.name;
+    let next = survey.ssh("", "systemctl start bareplane-backup");
     match planes.iter().filter_map(|(host, _)| survey.age(host, "backup")).min() {
         None if planes.is_empty() => "backup not checked".to_owned(),
         None => {

@@ -25,10 +25,8 @@ pub(super) fn judge_existence(survey: &Survey, report: &mut Report) {
         lacks_ca && !probe("nodes").has_result()
     };
     if survey.scope == Scope::Everything && survey.platform.control_planes().all(is_new) {
-        let (why, next) = (
-            "the cluster is not built: no control plane has its CA",
-            survey.args.remote.flow_line("cluster-up plan"),
-        );
+        let why = "the cluster is not built: no control plane has its CA";
+        let next = survey.args.remote.flow_line("cluster-up plan");
         report.add(Status::Fail, "not-built", &survey.platform.cluster.name, why, &next).severity =
             Severity::Critical;
     }
@@ -48,7 +46,8 @@ pub(super) fn judge_disks(survey: &Survey, report: &mut Report) {
                 .add(Status::Warn, DISK.check, host, format!("{mount} uses {percent} % of its {kind}"), &next)
                 .file(mount);
             if percent >= FULL_PERCENT {
-                (finding.status, finding.severity) = (Status::Fail, Severity::Critical);
+                finding.status = Status::Fail;
+                finding.severity = Severity::Critical;
                 // No shipper can count the lines that were never written.
                 if ["/", "/var", "/var/log"].contains(&mount.as_str()) {
                     finding.why += "; new log lines may be lost";
@@ -84,7 +83,9 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
     let mut unchecked = Vec::new();
     for host in survey.reached(survey.nodes()).filter(|host| survey.covers(&host.name)) {
         let probe = survey.probes.get(&host.name, "pods");
-        unchecked.extend((!probe.is_complete()).then_some(&host.name));
+        if !probe.is_complete() {
+            unchecked.push(&host.name);
+        }
         // A host that is down has its own finding.
         let is_up = |node: &String| !survey.probes.hosts.contains_key(node) || survey.probes.is_reached(node);
         let silent = probe.records("silent-node").into_iter().map(|SilentNode { node }| node).filter(is_up);

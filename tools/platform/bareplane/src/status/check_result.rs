@@ -79,7 +79,7 @@ fn is_urgent(finding: &Value) -> bool {
 fn headline(finding: &Value) -> String {
     let [check, target, current, want, why] =
         ["check", "target", "current", "want", "why"].map(|name| field(finding, name));
-    let wanted = want.filter(|_| current.is_some()).map(|want| format!(" (wanted: {want})"));
+    let wanted = if current.is_some() { want.map(|want| format!(" (wanted: {want})")) } else { None };
     let [check, target, state, wanted] =
         [check, target, current.or(why), wanted].map(Option::unwrap_or_default);
     format!("{check} of {target}: {state}{wanted}")
@@ -104,10 +104,7 @@ fn problem_id(identity: &str, tracker: &Tracker) -> String {
 impl CheckResult {
     fn parse(name: &str, status: u8, stdout: &str, stderr: &str) -> Self {
         let prefix = format!("{name}: ");
-        let messages = stderr
-            .lines()
-            .map(|line| line.strip_prefix(&prefix).unwrap_or(line))
-            .filter(|line| !line.is_empty());
+        let messages = stderr.lines().map(|line| line.trim_prefix(&prefix)).filter(|line| !line.is_empty());
         let messages = messages.map(str::to_owned).collect();
         let mut result = Self { findings: Vec::new(), messages, status, has_unreadable_finding: false };
         for line in stdout.lines() {
@@ -248,8 +245,8 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     let mut notices = result.notices(name, &tracker);
     let summary =
         zabbix::summary(host, name, notices.first().map(|worst| worst.is_urgent), &result.summary());
-    let (items, options) =
-        (ProblemItems::OF_CHECKS, args.options.iter().map(String::as_str).collect::<Vec<_>>());
+    let items = ProblemItems::OF_CHECKS;
+    let options = args.options.iter().map(String::as_str).collect::<Vec<_>>();
     let discovery = items.discovery(host, &notices);
 
     let is_found = |id: &str| notices.iter().any(|notice| notice.id == id);
@@ -269,7 +266,9 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     let timeout = if is_known && !has_problems { Duration::ZERO } else { DISCOVERY_TIMEOUT };
     let delivery = zabbix::send(&args.server, &options, timeout, &values)?;
     delivery.messages.lines().for_each(cli::warn);
-    delivery.refused.iter().try_for_each(|value| out.emit(value))?;
+    for value in delivery.refused.iter() {
+        out.emit(value)?;
+    }
     if triggers == Triggers::Silence {
         update_state(&state_file, &notices, &ended)?;
     }

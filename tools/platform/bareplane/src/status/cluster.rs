@@ -69,7 +69,9 @@ pub(super) fn hosts(survey: &Survey) -> Report {
             let login = survey.ssh(&host.name, "true");
             let finding = report.add(Status::Fail, UNREACHABLE, &host.name, failure, &login);
             finding.severity = Severity::Critical;
-            if let Some(address) = host.addresses().next().filter(|_| is_silent(failure)) {
+            if let Some(address) = host.addresses().next()
+                && is_silent(failure)
+            {
                 finding.fix(format!(
                     "look at its console; if it is lost, see node-replace(1); `ping -c 3 {address}`"
                 ));
@@ -112,15 +114,19 @@ fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
         let served: BTreeSet<_> =
             servers.iter().filter(|server| is_up(server)).map(|server| &server.backend).collect();
         for server in servers.iter().filter(|server| !is_up(server)) {
-            let single =
-                served.contains(&server.backend).then(|| (server.name.clone(), server.status.clone()));
+            let single = if served.contains(&server.backend) {
+                Some((server.name.clone(), server.status.clone()))
+            } else {
+                None
+            };
             let (backends, hosts) = outages.entry((single, server.backend == "apiservers")).or_default();
             backends.insert(server.backend.clone());
             hosts.insert(host);
         }
     }
     for ((single, is_api), (backends, hosts)) in outages {
-        let (backends, hosts) = (abridged(&Vec::from_iter(backends)), Vec::from_iter(hosts));
+        let backends = abridged(&Vec::from_iter(backends));
+        let hosts = Vec::from_iter(hosts);
         let next = survey.ssh(hosts[0], "journalctl -u haproxy -n 20");
         let finding = if let Some((server, status)) = &single {
             let why = format!("it is {status} in the backend {backends} of {}", abridged(&hosts));

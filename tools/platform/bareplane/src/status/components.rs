@@ -35,7 +35,8 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
             && matches!(subject(finding), Subject::Object(ObjectRef { kind: "cronjob", .. }))
             && finding.severity != Severity::Info
     }) {
-        (finding.status, finding.severity) = (Status::Fail, Severity::High);
+        finding.status = Status::Fail;
+        finding.severity = Severity::High;
     }
     findings.extend(adopted.findings);
     for report in reports {

@@ -20,7 +20,9 @@ pub(super) fn send(mut options: Options, message: &str, ca_file: &str, context: 
     file.write_all(message.as_bytes()).context(context)?;
     options.push(("upload-file", file.path().display().to_string()));
 
-    options.extend(Path::new(ca_file).exists().then(|| ("cacert", ca_file.to_owned())));
+    if Path::new(ca_file).exists() {
+        options.push(("cacert", ca_file.to_owned()));
+    }
     let mut curl = Command::new("curl");
     curl.args(["--disable", "--silent", "--show-error", "--globoff", "--config", "-"]);
     let output = process::run(

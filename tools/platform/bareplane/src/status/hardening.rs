@@ -25,8 +25,8 @@ pub(super) fn judge_tls(survey: &Survey, report: &mut Report) {
     let problems =
         findings.filter(|finding| finding.check != "unreachable" && finding.status != Status::Pass);
     if let Some(finding) = problems.max_by_key(|finding| finding.status == Status::Fail) {
-        let (target, fix) =
-            ("the applications' certificate".into(), Some("replace the files that tls names".into()));
+        let target = "the applications' certificate".into();
+        let fix = Some("replace the files that tls names".into());
         report.adopt(vec![Finding { target, fix, ..finding }], |_| next.clone());
     }
     if survey.platform.tls.is_none()
@@ -54,7 +54,8 @@ pub(super) fn judge_tls(survey: &Survey, report: &mut Report) {
 
 /// Returns one note for all protections that are off. A flag that does the job of a key counts too.
 pub(super) fn note(survey: &Survey) -> Option<Finding> {
-    let (platform, cluster) = (survey.platform, &survey.platform.cluster);
+    let platform = survey.platform;
+    let cluster = &survey.platform.cluster;
     let has_flag = |name| cluster.api_server.flags.contains_key(name);
     let lacks_addon = |name| platform.built_in_addon(name).is_none();
     let verifies_kubelets = cluster.kubelet_certificates == Some(KubeletCertificates::Verified);
@@ -72,7 +73,7 @@ pub(super) fn note(survey: &Survey) -> Option<Finding> {
         ("logging.audit", platform.logging.as_ref().is_none_or(|logging| logging.audit)),
     ]
     .into_iter()
-    .filter_map(|(key, is_covered)| (!is_covered).then_some(key))
+    .filter_map(|(key, is_covered)| if is_covered { None } else { Some(key) })
     .collect();
     if keys.is_empty() {
         return None;

@@ -46,8 +46,8 @@ pub(crate) struct MonitorArgs {
 }
 
 pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
-    let (platform, name) =
-        (&args.file.parse_document(platform::parse)?, cli::host_name(args.host.as_deref())?);
+    let platform = &args.file.parse_document(platform::parse)?;
+    let name = cli::host_name(args.host.as_deref())?;
     let watchdog = Watchdog { platform, host: &name };
     if args.test_alarm {
         return watchdog.send_test().map(|()| Answer::Yes);
@@ -100,11 +100,13 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, "cluster-problems"));
         values.extend(heartbeat::values(platform));
     }
-    values.iter().try_for_each(|value| out.emit(value))?;
+    for value in values.iter() {
+        out.emit(value)?;
+    }
 
     let sent_at = Instant::now();
     let delivery = send(&values, &endpoint.server, &platform.psk_identity());
-    let delivery_time = delivery.is_ok().then(|| sent_at.elapsed());
+    let delivery_time = if delivery.is_ok() { Some(sent_at.elapsed()) } else { None };
     if connection.after_delivery(delivery_time) {
         states.iter().for_each(State::save);
     }
@@ -252,9 +254,10 @@ fn send(values: &[Value], server: &str, psk_identity: &str) -> Result<Delivery> 
 /// Fails unless Zabbix has accepted the lists. A problem whose item does not exist yet is sent again by the next run.
 fn require_lists(delivery: &Delivery, server: &str) -> Result<()> {
     let context = format!("sending to {server}");
-    delivery.refused.iter().find(|item| item["key"] == problems::LIST_KEY).map_or(Ok(()), |item| {
+    if let Some(item) = delivery.refused.iter().find(|item| item["key"] == problems::LIST_KEY) {
         let reason = format!("it accepts no values for the host {}", item["host"]);
         Err(Error::unavailable(context, reason)
-            .hint("`cluster-up --part monitoring` creates the host and links its template"))
-    })
+            .hint("`cluster-up --part monitoring` creates the host and links its template"))?;
+    }
+    Ok(())
 }

@@ -11,10 +11,11 @@ use super::services::{Lag, Scrape};
 
 /// Returns why the output of a check that has ended is not its complete result.
 pub(super) fn defect(name: &str, probe: &Probe) -> Option<String> {
-    let unless_success = || (probe.status != Some(0)).then(|| probe.problem());
+    let unless_success = || if probe.status == Some(0) { None } else { Some(probe.problem()) };
     let records = || unreadable(probe, &|line| is_message(line) || is_record(line));
-    let require =
-        |kind: &str| probe.records::<Value>(kind).is_empty().then(|| format!("it has printed no {kind}"));
+    let require = |kind: &str| {
+        if probe.records::<Value>(kind).is_empty() { Some(format!("it has printed no {kind}")) } else { None }
+    };
     let verdict = || unexplained(probe, Finding::is_failing);
     match name {
         "login" => None,
@@ -47,7 +48,10 @@ fn unreadable(probe: &Probe, is_valid: &dyn Fn(&str) -> bool) -> Option<String> 
 
 /// Returns the check's message if it has ended with 1, although no finding says why.
 fn unexplained(probe: &Probe, is_cause: impl Fn(&Finding) -> bool) -> Option<String> {
-    (probe.status == Some(1) && !probe.records("finding").iter().any(is_cause)).then(|| probe.problem())
+    if probe.status != Some(1) || probe.records("finding").iter().any(is_cause) {
+        return None;
+    }
+    Some(probe.problem())
 }
 
 /// Whether a line has the form `tool: text` or `hint: text`.

@@ -37,7 +37,8 @@ fn tile(platform: &Platform, host: &Host, findings: &[&Finding]) -> Value {
 
 pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>> {
     let area = |report: &Report| json!({"record": "page-part", "title": report.area, "status": report.status(), "text": summary(report)});
-    let (mut records, findings): (Vec<_>, _) = (reports.iter().map(area).collect(), worst_first(reports));
+    let mut records: Vec<_> = reports.iter().map(area).collect();
+    let findings = worst_first(reports);
     records.push(json!({"record": "page-part", "title": "Hosts", "draw": "tiles"}));
     records.extend(platform.hosts.iter().map(|host| tile(platform, host, &findings)));
     if !findings.is_empty() {

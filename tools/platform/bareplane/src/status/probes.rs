@@ -48,7 +48,11 @@ impl From<process::RunOutput> for Probe {
         let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         let status = if let ProcessExit::Code(status) = output.exit { Some(status) } else { None };
         let lines = text.iter().flat_map(|text| text.lines()).map(str::to_owned).collect();
-        Self { lines, status, defect: output.is_truncated.then(|| "too much output".to_owned()) }
+        Self {
+            lines,
+            status,
+            defect: if output.is_truncated { Some("too much output".to_owned()) } else { None },
+        }
     }
 }
 
@@ -248,7 +252,8 @@ pub(super) fn local_commands(
     };
     let mut commands = Vec::new();
     if platform.logging.is_some() {
-        let (index, since) = (platform.log_stream("journal"), format!("{}s", MAX_AGE.as_secs()));
+        let index = platform.log_stream("journal");
+        let since = format!("{}s", MAX_AGE.as_secs());
         let query = "process.name:\"bareplane-heartbeat\"";
         commands.push((
             "logs",

@@ -38,7 +38,8 @@ pub(super) fn print(
         Format::Text => out.write(text(reports, crate::columns()).as_bytes()),
         Format::Json => {
             for report in reports {
-                let (area, summary) = (report.area.to_owned(), summary(report).to_owned());
+                let area = report.area.to_owned();
+                let summary = summary(report).to_owned();
                 out.emit(&AreaStatus { cluster: cluster.clone(), area, status: report.status(), summary })?;
             }
             worst_first(reports).into_iter().chain(notes(reports)).try_for_each(|finding| out.emit(finding))

@@ -55,7 +55,9 @@ impl Report {
         next: &str,
     ) -> &mut Finding {
         let severity = if status == Status::Fail { Severity::High } else { Severity::Medium };
-        let (tool, target, check) = ("bareplane".to_owned(), target.to_owned(), check.to_owned());
+        let tool = "bareplane".to_owned();
+        let target = target.to_owned();
+        let check = check.to_owned();
         let fix = Some(format!("`{next}`"));
         self.findings.push(Finding {
             tool,

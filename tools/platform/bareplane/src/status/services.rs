@@ -109,7 +109,9 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     }
     let mut report = Report::new("monitoring");
     let mut reporting = 0;
-    survey.probes.local("monitoring").for_each(|probe| judge_recipients(survey, probe, &mut report));
+    for probe in survey.probes.local("monitoring") {
+        judge_recipients(survey, probe, &mut report);
+    }
     if let Err(zone) = super::monitor::is_working_time(survey.platform)
         && !matches!(survey.scope, Scope::Host(_))
     {
@@ -221,9 +223,9 @@ pub(super) fn logs(survey: &Survey) -> Report {
     let hosts = || survey.reached(survey.platform.hosts.iter());
     survey.results(hosts(), "ages", &mut report);
     survey.results(hosts(), "shippers", &mut report);
-    hosts()
-        .filter(|host| survey.covers(&host.name))
-        .for_each(|host| judge_shippers(survey, &host.name, &mut report));
+    for host in hosts().filter(|host| survey.covers(&host.name)) {
+        judge_shippers(survey, &host.name, &mut report);
+    }
     if survey.platform.logging.is_none() {
         let has_findings = !report.findings.is_empty();
         return if has_findings {
@@ -263,7 +265,9 @@ pub(super) fn logs(survey: &Survey) -> Report {
     let Some(search) = survey.probes.local("logs").next() else {
         if let Some((_, probe)) = survey.cluster_result("log-servers", Probe::has_result, &mut report) {
             report.adopt(probe.records("finding"), |finding| shell_line(&["curl", "-v", &finding.target]));
-            report.findings.iter_mut().for_each(|finding| finding.target.insert_str(0, "Elasticsearch at "));
+            for finding in report.findings.iter_mut() {
+                finding.target.insert_str(0, "Elasticsearch at ");
+            }
         }
         return report;
     };
@@ -407,7 +411,9 @@ pub(super) fn kafka(survey: &Survey) -> Report {
         }
         report.require_result(target, probe, &next);
         for lag in lags {
-            if let Some(age) = lag.newest_age_ms.filter(|_| lag.topic != format!("{}.parts", lag.group)) {
+            if lag.topic != format!("{}.parts", lag.group)
+                && let Some(age) = lag.newest_age_ms
+            {
                 age_by_topic.entry(lag.topic).and_modify(|newest| *newest = age.min(*newest)).or_insert(age);
             }
             *lag_by_group.entry(lag.group).or_default() += lag.messages.unwrap_or_default();

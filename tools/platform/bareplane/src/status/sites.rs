@@ -31,7 +31,8 @@ pub(super) fn urls(survey: &Survey) -> Option<Report> {
 
 /// Judges the steps that run under systemd. On Kubernetes they are workloads.
 pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
-    let (mut report, mut total) = (Report::new("pipelines"), 0);
+    let mut report = Report::new("pipelines");
+    let mut total = 0;
     for (host, probe) in survey.results(survey.reached(survey.platform.hosts.iter()), "steps", &mut report) {
         let units = probe.records::<Unit>("unit");
         for Unit { id: unit, state, is_oneshot, restarts, running_s, .. } in &units {
@@ -59,7 +60,7 @@ pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
         }
     }
     if total == 0 {
-        return (!report.findings.is_empty()).then_some(report);
+        return if report.findings.is_empty() { None } else { Some(report) };
     }
     let healthy = total - report.findings.iter().filter(|finding| finding.check == "step").count();
     Some(report.with_summary(format!("{healthy} of {} healthy", plural(total, "step"))))

@@ -48,7 +48,7 @@ fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>
         let stdout = output.map(|(_, output)| format!("Welcome!\n{start}{output}"));
         let result = HostResult {
             stdout,
-            error: output.is_none().then(|| "timeout".to_owned()),
+            error: if output.is_none() { Some("timeout".to_owned()) } else { None },
             ..HostResult::default()
         };
         (host.name.clone(), HostProbes::from(&result))
@@ -164,7 +164,8 @@ fn pods_of_a_dead_host_are_no_fault_of_the_pod_network() {
 
 #[test]
 fn a_single_point_of_failure_is_a_note_with_a_command() {
-    let (check, target) = ("replicas-on-one-node".into(), "shop/deployment/basket".into());
+    let check = "replicas-on-one-node".into();
+    let target = "shop/deployment/basket".into();
     let finding =
         serde_json::json!(records::Finding { check, target, status: Status::Warn, ..Default::default() });
     let output = passed("redundancy", [finding]);

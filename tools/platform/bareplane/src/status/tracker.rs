@@ -42,7 +42,8 @@ pub(super) struct Entry {
 impl Entry {
     pub(super) fn see(&mut self) {
         self.is_flapping |= self.absent_runs > 0 && self.was_raised;
-        (self.sightings, self.absent_runs) = (self.sightings | 1, 0);
+        self.sightings = self.sightings | 1;
+        self.absent_runs = 0;
     }
 
     /// Whether so many recent runs have seen it. It may have been missing in a fifth of them.
@@ -52,7 +53,8 @@ impl Entry {
     }
 
     pub(super) fn raise(&mut self) {
-        (self.is_raised, self.was_raised) = (true, true);
+        self.is_raised = true;
+        self.was_raised = true;
     }
 
     /// Notes that its problem is gone. Returns whether it is worth remembering.

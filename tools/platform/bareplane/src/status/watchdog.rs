@@ -98,7 +98,8 @@ impl Watchdog<'_> {
         is_reporter: bool,
         has_returned: impl Fn() -> bool,
     ) -> Result<()> {
-        let (start, context) = (Path::new(OUTAGE_DIR).join("start"), format!("writing {OUTAGE_DIR}"));
+        let start = Path::new(OUTAGE_DIR).join("start");
+        let context = format!("writing {OUTAGE_DIR}");
         fs::create_dir_all(&start).context(&context)?;
         let started_at = fs::metadata(&start).and_then(|file| file.modified()).context(&context)?;
         let is_short = started_at.elapsed().is_ok_and(|time| time < MIN_OUTAGE)
@@ -148,10 +149,8 @@ impl Watchdog<'_> {
     }
 
     pub(super) fn send_test(&self) -> Result<()> {
-        let (title, body) = (
-            "Test of the alarm for an outage of Zabbix; nothing is wrong",
-            "This message has not passed through Zabbix.",
-        );
+        let title = "Test of the alarm for an outage of Zabbix; nothing is wrong";
+        let body = "This message has not passed through Zabbix.";
         self.for_each_channel(|channel| {
             ["Problem", "Resolved"].into_iter().try_for_each(|status| {
                 self.send(channel, &Message { status, title, body, started_at: Timestamp::now() })
@@ -194,13 +193,15 @@ impl Watchdog<'_> {
 
     fn send(&self, channel: Channel, message: &Message) -> Result<()> {
         let Message { status, title, body, started_at } = *message;
-        let (host, now) = (&self.platform.zabbix_cluster_host(), jiff::Timestamp::now());
+        let host = &self.platform.zabbix_cluster_host();
+        let now = jiff::Timestamp::now();
         let subject = &format!("{status}: {title} [{host}]");
         let context = format!("sending by {}", channel.name());
         match channel {
             Channel::Mail(mail) => {
-                let (from, to, date) =
-                    (&mail.from, mail.to.join(", "), now.strftime("%a, %d %b %Y %H:%M:%S +0000"));
+                let from = &mail.from;
+                let to = mail.to.join(", ");
+                let date = now.strftime("%a, %d %b %Y %H:%M:%S +0000");
                 let id = format!(
                     "<{}.{}@{}>",
                     now.as_nanosecond(),
@@ -215,11 +216,9 @@ impl Watchdog<'_> {
                 curl::send(self.mail_options(mail)?, &text.replace('\n', "\r\n"), CA_FILE, &context)
             }
             Channel::Webhook(format) => {
-                let (id, text, is_resolved) = (
-                    &format!("zabbix-{}", self.platform.cluster.name),
-                    format!("{subject}\n{body}"),
-                    status == "Resolved",
-                );
+                let id = &format!("zabbix-{}", self.platform.cluster.name);
+                let text = format!("{subject}\n{body}");
+                let is_resolved = status == "Resolved";
                 let fields = WebhookFields {
                     subject,
                     body,
@@ -262,7 +261,9 @@ impl Watchdog<'_> {
             ("url", format!("{scheme}://{}/{domain}", mail_server(mail)?)),
             ("mail-from", mail.from.clone()),
         ];
-        options.extend((mail.security != "none").then(|| ("ssl-reqd", String::new())));
+        if mail.security != "none" {
+            options.push(("ssl-reqd", String::new()));
+        }
         options.extend(mail.to.iter().map(|address| ("mail-rcpt", address.clone())));
         if let Some(user) = self
             .platform

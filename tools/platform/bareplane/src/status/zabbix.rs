@@ -112,7 +112,8 @@ pub(super) fn send(
         &RunOptions { input, ..RunOptions::with_timeout(SEND_TIMEOUT + discovery_timeout) },
     )
     .context("running zbx-send")?;
-    let (context, messages) = (format!("sending to {server}"), String::from_utf8_lossy(&stderr).into_owned());
+    let context = format!("sending to {server}");
+    let messages = String::from_utf8_lossy(&stderr).into_owned();
     let reason = messages.lines().next().unwrap_or("no response");
     match exit {
         ProcessExit::Code(code @ (0 | 1)) => {

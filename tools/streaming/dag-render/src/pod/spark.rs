@@ -62,7 +62,8 @@ impl Site {
         if self.steps_with_executors().is_empty() {
             return Vec::new();
         }
-        let (api, name) = ("rbac.authorization.k8s.io/v1", self.object_name(DRIVER_ID));
+        let api = "rbac.authorization.k8s.io/v1";
+        let name = self.object_name(DRIVER_ID);
         let verbs = ["get", "list", "watch", "create", "patch", "delete", "deletecollection"];
         let rules = json!([{"apiGroups": [""], "resources": ["pods", "configmaps", "persistentvolumeclaims", "services"], "verbs": verbs}]);
         let mut binding = self.object(
@@ -74,19 +75,20 @@ impl Site {
         binding["roleRef"] = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name});
         let account =
             self.object("v1", "ServiceAccount", DRIVER_ID, ("automountServiceAccountToken", false.into()));
-        let account = self.pipeline.pods.service_account.is_none().then_some(account);
+        let account = if self.pipeline.pods.service_account.is_none() { Some(account) } else { None };
         account.into_iter().chain([self.object(api, "Role", DRIVER_ID, ("rules", rules)), binding]).collect()
     }
 
     /// Spark takes its settings from the properties of the JVM, so the job's submit script stays as it is.
     pub(super) fn spark_variables(&self, step: &str) -> Vec<Value> {
-        let (workload, variable) =
-            (self.workload(step), |name: &str, value: String| json!({"name": name, "value": value}));
+        let workload = self.workload(step);
+        let variable = |name: &str, value: String| json!({"name": name, "value": value});
         let mut variables = vec![variable("SPARK_SUBMIT", "/opt/spark/bin/spark-submit".to_owned())];
         // Ivy keeps the connector below the home directory.
         let mut properties = vec![format!("user.home={}", PATHS.state_dir)];
         if let Some(count) = workload.executors {
-            let (label, template) = (self.executor_label(step), format!("{CONFIG_DIR}/executor.{step}.json"));
+            let label = self.executor_label(step);
+            let template = format!("{CONFIG_DIR}/executor.{step}.json");
             properties.extend(workload.executor_settings(count, [&self.spark_image, &label, &template]));
             variables.extend(Workload::driver_variables());
             variables.push(variable("MASTER", "k8s://https://kubernetes.default.svc".to_owned()));
@@ -94,7 +96,7 @@ impl Site {
             properties.push("spark.sql.shuffle.partitions=4".to_owned());
         }
         variables.push(variable("SPARK_SUBMIT_OPTS", format!("-D{}", properties.join(" -D"))));
-        let heap_mib = workload.driver_heap_mib().filter(|_| workload.executors.is_none());
+        let heap_mib = if workload.executors.is_none() { workload.driver_heap_mib() } else { None };
         variables.extend(heap_mib.map(|mib| variable("SPARK_DRIVER_MEMORY", format!("{mib}m"))));
         variables
     }

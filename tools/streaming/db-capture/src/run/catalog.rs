@@ -110,7 +110,7 @@ impl Run<'_> {
             || has_new_mode
             || !self.is_selected(name)
             || ColumnTrace::check(self.rules(name), &state.columns, &state.columns).is_err();
-        has_changed.then_some(CHANGED_DOCUMENT)
+        if has_changed { Some(CHANGED_DOCUMENT) } else { None }
     }
 
     fn follow_again(&mut self, name: &str, bookmark: Bookmark) -> cli::Result<()> {

@@ -40,7 +40,11 @@ impl<'a> OneTable<'a> {
             checkpoint,
             own_request: 0,
             cursor: Cursor::default(),
-            seen_keys: (source.mode != Mode::Snapshot).then(|| SeenKeys::new(state.keys.clone())),
+            seen_keys: if source.mode == Mode::Snapshot {
+                None
+            } else {
+                Some(SeenKeys::new(state.keys.clone()))
+            },
         }
     }
 }

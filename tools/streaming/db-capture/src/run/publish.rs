@@ -95,7 +95,7 @@ impl Run<'_> {
         for (name, followed) in stale {
             let Some(reason) = followed.stale else { continue };
             self.require_snapshot(&name, &reason)?;
-            self.table(&name).state.unsupported = followed.is_unsupported.then_some(reason);
+            self.table(&name).state.unsupported = if followed.is_unsupported { Some(reason) } else { None };
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ fn describe(keys: &Keys, has_more: bool) -> String {
             .filter(|(_, versions)| (versions.copy.is_some(), versions.table.is_some()) == presence);
         let named: Vec<_> =
             wrong.clone().take(MAX_NAMED_KEYS).map(|(key, _)| format!("{key:.200}")).collect();
-        (!named.is_empty()).then(|| format!("{} {kind}: {}", wrong.count(), named.join(" ")))
+        if named.is_empty() { None } else { Some(format!("{} {kind}: {}", wrong.count(), named.join(" "))) }
     });
     parts.chain(has_more.then(|| "and more".to_owned())).collect::<Vec<_>>().join("; ")
 }
@@ -45,13 +45,17 @@ impl Run<'_> {
     /// Answers the suspects of one comparison. Returns whether there were any.
     pub(super) fn judge_suspects(&mut self) -> Result<bool, Failure> {
         let waiting = self.broker.state().comparisons.iter().find_map(|((sink, name), comparison)| {
-            let (pass, state) = (comparison.pass.as_ref()?, &self.tables.get(name)?.state);
+            let pass = comparison.pass.as_ref()?;
+            let state = &self.tables.get(name)?.state;
             let is_answered = |suspects: &&Suspects| {
                 state.verdicts.get(sink).is_some_and(|verdict| verdict.id == suspects.id)
             };
             let suspects = pass.suspects.as_ref().filter(|suspects| !is_answered(suspects))?;
-            (state.phase.bookmark().is_some() && state.snapshot == pass.snapshot)
-                .then(|| (sink.clone(), name.clone(), suspects.clone()))
+            if state.phase.bookmark().is_some() && state.snapshot == pass.snapshot {
+                Some((sink.clone(), name.clone(), suspects.clone()))
+            } else {
+                None
+            }
         });
         let Some((sink, name, suspects)) = waiting else { return Ok(false) };
         let wrong = match self.find_wrong_keys(&name, &suspects) {
@@ -119,7 +123,9 @@ impl Run<'_> {
         }
         let digester = Digester::new(&columns);
         let mut cleaner = self.job.cleaner(rules, &rows.columns)?;
-        let (mut has_more, mut bytes, mut committed_at) = (true, 0, Instant::now());
+        let mut has_more = true;
+        let mut bytes = 0;
+        let mut committed_at = Instant::now();
         while has_more {
             let lines;
             (lines, has_more) = rows.next_lines().context(CONTEXT)?;
@@ -144,7 +150,10 @@ impl Run<'_> {
         }
         keys.retain(|_, versions| versions.copy.is_some() || versions.table.is_some());
         let is_known = self.drop_changed_keys(name, &columns, offset, &mut keys)?.is_some();
-        Ok(is_known.then(|| (keys, String::from_utf8_lossy(&rows.first_line()).into_owned())))
+        if !is_known {
+            return Ok(None);
+        }
+        Ok(Some((keys, String::from_utf8_lossy(&rows.first_line()).into_owned())))
     }
 
     /// Publishes all changes so far, and removes the keys that the topic has from an offset on. Returns its end.

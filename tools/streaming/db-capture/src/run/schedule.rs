@@ -87,7 +87,10 @@ impl Run<'_> {
         } else {
             now_ms().abs_diff(state.snapshot) >= self.job.capture.snapshot_interval().ms
         };
-        (is_old && !self.followed.contains_key(name)).then_some("its last snapshot is old")
+        if !is_old || self.followed.contains_key(name) {
+            return None;
+        }
+        Some("its last snapshot is old")
     }
 
     fn may_start(&self, table: &Table) -> bool {

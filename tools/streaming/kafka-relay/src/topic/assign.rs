@@ -128,14 +128,15 @@ impl Relay<'_, '_> {
     #[cold]
     pub(super) fn explain_poll_error(&self, error: kafka::Error) -> RelayError {
         let is_offset_error = matches!(error, kafka::Error::OffsetOutOfRange(_));
-        let cause = is_offset_error.then(|| self.require_same_topic().err()).flatten();
+        let cause = if is_offset_error { self.require_same_topic().err() } else { None };
         cause.unwrap_or_else(|| map_kafka_error(&self.context)(error))
     }
 
     /// Returns the offsets that the group or the state file has for these partitions, and the partitions whose
     /// offsets belong to an earlier topic of this name.
     fn stored_offsets(&self, ids: &[kafka::TopicPartition]) -> Result<(Offsets, Vec<kafka::TopicPartition>)> {
-        let (mut offsets, mut recreated_ids) = (Offsets::new(), Vec::new());
+        let mut offsets = Offsets::new();
+        let mut recreated_ids = Vec::new();
         if self.job.group.is_some() {
             for (id, committed) in self.consumer.committed(ids).map_err(map_kafka_error(&self.context))? {
                 if self.identity.replaces(&TopicIdentity::from_metadata(&committed.metadata)) {

@@ -31,7 +31,8 @@ impl Relay<'_, '_> {
     pub(super) fn poll_batch(&mut self, timeout: Duration) -> Result<bool> {
         let has_events = self.poll_events(timeout)?;
         if has_events {
-            (self.last_activity_at, self.has_stall_query_failed) = (Instant::now(), false);
+            self.last_activity_at = Instant::now();
+            self.has_stall_query_failed = false;
         }
         Ok(has_events)
     }

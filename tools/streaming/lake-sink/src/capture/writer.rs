@@ -43,7 +43,8 @@ fn suits(level: &Partition, schema: &Schema) -> bool {
 
 impl Declaration {
     pub(super) fn new(source: &SourceColumns, levels: &[Partition]) -> cli::Result<Self> {
-        let (mut columns, mut types) = (source.clone(), SourceTypes::default());
+        let mut columns = source.clone();
+        let mut types = SourceTypes::default();
         for (name, column_type) in &mut columns.columns {
             // Iceberg has no floating-point keys.
             if column_type == "double" && source.key.contains(name) {
@@ -51,7 +52,9 @@ impl Declaration {
             }
             types.declare(name, column_type);
         }
-        columns.logical_types.iter().for_each(|(name, declared)| types.declare_logical(name, declared));
+        for (name, declared) in columns.logical_types.iter() {
+            types.declare_logical(name, declared);
+        }
         let column = |name: &String| Column {
             name: name.clone(),
             data_type: types.get(name).unwrap_or(ColumnType::Json),
@@ -83,7 +86,7 @@ pub(super) struct CopyWriter {
 }
 
 fn row_error(InvalidRow { field, reason }: InvalidRow) -> RowError {
-    RowError { rule: field.is_some().then_some("column"), field, message: reason }
+    RowError { rule: if field.is_some() { Some("column") } else { None }, field, message: reason }
 }
 
 impl CopyWriter {
@@ -188,7 +191,7 @@ impl CopyWriter {
         let (long_keys, unchanged): (Vec<_>, Vec<_>) =
             change.unchanged.iter().cloned().partition(|name| self.key.contains(name));
         let completed =
-            change.after.as_deref().zip(change.before.as_deref()).filter(|_| !long_keys.is_empty());
+            if long_keys.is_empty() { None } else { change.after.as_deref().zip(change.before.as_deref()) };
         let completed = completed.map(|(after, before)| copy_columns(after, before, &long_keys));
         let after = completed.as_deref().or(change.after.as_deref());
         let after = after.map(|row| self.table.with_json_nulls(row.into(), &change.json_nulls));

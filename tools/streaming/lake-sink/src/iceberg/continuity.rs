@@ -63,7 +63,8 @@ impl Continuity {
         [follows_source, is_from_database]: [bool; 2],
         context: &str,
     ) -> cli::Result<()> {
-        let (lost, is_first) = (self.lost.remove(input), !std::mem::replace(&mut self.has_history, true));
+        let lost = self.lost.remove(input);
+        let is_first = !std::mem::replace(&mut self.has_history, true);
         let change = || change::read(row.value);
         let is_repeatable = !matches!(row.origin, RowOrigin::Line { .. });
         if is_repeatable

@@ -24,7 +24,8 @@ pub(super) fn infer(
     partitioning: &[Partition],
     applies_changes: bool,
 ) -> Result<Inferred, String> {
-    let (mut decoder, mut rows) = (new_decoder(std::iter::empty()), Vec::new());
+    let mut decoder = new_decoder(std::iter::empty());
+    let mut rows = Vec::new();
     for (_, row) in sample.iter() {
         let line = row.origin.bytes();
         // An invalid row is reported when it is written.
@@ -52,7 +53,8 @@ pub(super) fn infer(
     }
     let schema = sampler.provisional_schema()?;
     // A column's type cannot change cheaply, so one without values and a declared type is added later.
-    let (mut columns, empty_columns) = (schema.columns().to_vec(), schema.empty_columns());
+    let mut columns = schema.columns().to_vec();
+    let empty_columns = schema.empty_columns();
     columns
         .retain(|column| !empty_columns.contains(&column.name) || source_types.get(&column.name).is_some());
     Ok(Inferred { schema: Schema::new(columns).ok(), source_types })
@@ -66,7 +68,10 @@ pub(super) fn declared_schema(
 ) -> Option<Schema> {
     let column = |name: &String| Some(Column { name: name.clone(), data_type: source_types.get(name)? });
     let schema = Schema::new(declared.names().filter_map(column).collect()).ok()?;
-    key.iter().all(|name| schema.position(name).is_some()).then_some(schema)
+    if !key.iter().all(|name| schema.position(name).is_some()) {
+        return None;
+    }
+    Some(schema)
 }
 
 /// Adds the key columns that have had no value, as text.

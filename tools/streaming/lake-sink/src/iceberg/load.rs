@@ -186,7 +186,8 @@ impl<'a> Loader<'a> {
                 to: from,
                 ..CommittedOffsets::default()
             });
-            (offsets.last_sha256, offsets.batch) = (None, self.run.batch.clone());
+            offsets.last_sha256 = None;
+            offsets.batch = self.run.batch.clone();
             if let Some(id) = self.run.topic_ids.get(&state.name) {
                 offsets.identity.topic_id = Some(id.clone());
             }
@@ -215,7 +216,8 @@ impl<'a> Loader<'a> {
     #[cold]
     fn check_continuity(&mut self, index: usize, partition: &str, row: &Row) -> cli::Result<()> {
         let context = self.context(&self.topics[index].name);
-        let (state, is_from_database) = (&mut self.topics[index], !self.run.source_key.is_empty());
+        let state = &mut self.topics[index];
+        let is_from_database = !self.run.source_key.is_empty();
         let has_key = state
             .writer
             .as_ref()
@@ -310,7 +312,8 @@ impl<'a> Loader<'a> {
                     (row, None)
                 }
             };
-            let (partition, row) = (&first.partition, first.as_row());
+            let partition = &first.partition;
+            let row = first.as_row();
             let settled =
                 self.apply(index, topic, partition, &row).and_then(|outcome| match (twin, outcome) {
                     (Some(twin), Outcome::Accepted) => {
@@ -364,7 +367,8 @@ impl<'a> Loader<'a> {
 
     /// Merges the waiting changes, and rejects those that cannot be applied. Returns whether some still wait.
     fn merge_changes(&mut self, index: usize, is_last: bool) -> cli::Result<bool> {
-        let (topic, context) = (self.topics[index].name.clone(), self.context(&self.topics[index].name));
+        let topic = self.topics[index].name.clone();
+        let context = self.context(&self.topics[index].name);
         let state = &mut self.topics[index];
         let Some(writer) = &mut state.writer else { return Ok(false) };
         self.run.has_decoded_rows |= writer.has_unwrapped_rows;

@@ -76,19 +76,22 @@ fn maintain_table(
     }
 
     let mut conflicts = 0;
-    for _ in (0..MAX_COMPACTION_ROUNDS).filter(|_| args.compact) {
-        let Compaction { removed_files, added_files, conflicts: skipped } =
-            table.compact(job.roll.size.bytes, || stop.is_requested()).context(context)?;
-        record.replaced_files += removed_files;
-        record.written_files += added_files.len() as u64;
-        conflicts = skipped;
-        if conflicts == 0 {
-            break;
+    if args.compact {
+        for _ in 0..MAX_COMPACTION_ROUNDS {
+            let Compaction { removed_files, added_files, conflicts: skipped } =
+                table.compact(job.roll.size.bytes, || stop.is_requested()).context(context)?;
+            record.replaced_files += removed_files;
+            record.written_files += added_files.len() as u64;
+            conflicts = skipped;
+            if conflicts == 0 {
+                break;
+            }
         }
     }
     if args.expire {
         let expiration = table.expire(job.retain.map(to_ms), now_ms).context(context)?;
-        (record.expired_snapshots, record.purged_files) = (Some(expiration.snapshots), expiration.files);
+        record.expired_snapshots = Some(expiration.snapshots);
+        record.purged_files = expiration.files;
         if expiration.unknown_files > 0 {
             cli::info(format!(
                 "{}: {} files of an earlier release are kept: they are not in this table, but may be in another",

@@ -109,10 +109,12 @@ impl Target for TableTarget {
     fn write(&mut self, writes: Vec<Write<Key>>, state: &State) -> Result<bool> {
         let latest = &mut self.progress()?.1;
         let convert = |Write { key, version, row, .. }: Write<Key>| {
-            let version = version.is_from_log().then(|| {
+            let version = if version.is_from_log() {
                 latest.raise_to(&version);
-                version.to_string()
-            });
+                Some(version.to_string())
+            } else {
+                None
+            };
             let (row, base) = row.map(|row| (row.json, row.base)).unzip();
             KeyWrite { key, version, row, base: base.flatten() }
         };

@@ -237,7 +237,8 @@ impl TopicWriter {
             Ok(false) => {}
             Err(reason) => error.reason = format!("{}; {reason}", error.reason),
         }
-        let (schema, key) = (self.target.table.schema().clone(), self.key());
+        let schema = self.target.table.schema().clone();
+        let key = self.key();
         let source_types = with_record_types(policy.source_types, &self.decoder);
         let widen = |field: &[u8]| self.widen_for(field, policy).map(|widened| widened == Ok(true));
         let Some(fitted) =
@@ -328,7 +329,8 @@ impl TopicWriter {
 
     /// Gives the table the new key of its source, if it had the old one. Returns the refusal if it cannot.
     fn follow_source_key(&mut self, policy: RowPolicy) -> Result<Option<Outcome>> {
-        let (table, source_key) = (&mut self.target.table, policy.source_key);
+        let table = &mut self.target.table;
+        let source_key = policy.source_key;
         let key: Vec<_> = table.key().map(str::to_owned).collect();
         let is_same =
             |other: &[String]| key.len() == other.len() && key.iter().all(|name| other.contains(name));
@@ -346,7 +348,8 @@ impl TopicWriter {
         if is_same(source_key) || !policy.own_key.is_empty() || !was_following {
             return Ok(None);
         }
-        let (name, new_key) = (table.table().name().to_owned(), source_key.join(", "));
+        let name = table.table().name().to_owned();
+        let new_key = source_key.join(", ");
         Ok(match table.change_key(source_key)? {
             Ok(()) => {
                 cli::info(format!("{name}: the key is now ({new_key}), as in the source"));
@@ -396,7 +399,8 @@ impl TopicWriter {
                 },
             });
         }
-        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let before = change.before.as_deref();
+        let after = change.after.as_deref();
         let old_key = before.and(after).map(|_| self.parse_key([before, after], policy)).transpose();
         let key = key.map_or_else(|| self.parse_key([after, before], policy), Ok);
         let (key, old_key) = match key.and_then(|key| Ok((key, old_key?))) {
@@ -515,7 +519,11 @@ pub(super) fn has_change_columns(schema: &Schema) -> bool {
 /// Adds the column types of the last change record's schema.
 pub(super) fn with_record_types(source_types: &SourceTypes, decoder: &Decoder) -> SourceTypes {
     let mut types = source_types.clone();
-    decoder.column_types().iter().for_each(|(column, type_name)| types.declare(column, type_name));
-    decoder.logical_types().iter().for_each(|(column, declared)| types.declare_logical(column, declared));
+    for (column, type_name) in decoder.column_types().iter() {
+        types.declare(column, type_name);
+    }
+    for (column, declared) in decoder.logical_types().iter() {
+        types.declare_logical(column, declared);
+    }
     types
 }

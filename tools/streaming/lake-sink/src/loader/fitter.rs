@@ -43,7 +43,9 @@ impl RowFitter {
     /// Notes that the rows come from a database table with these columns.
     pub(crate) fn set_database_columns(&mut self, source: &SourceColumns) {
         let types = &mut self.tolerance.database_types;
-        source.columns.iter().for_each(|(column, type_name)| types.declare(column, type_name));
+        for (column, type_name) in source.columns.iter() {
+            types.declare(column, type_name);
+        }
     }
 
     /// Returns the row to write in place of an invalid one, if there is one; see [`Tolerance::fit`].

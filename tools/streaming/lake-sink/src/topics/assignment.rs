@@ -96,8 +96,11 @@ impl TopicReader<'_> {
             }
 
             let has_snapshots = plan.has_marks || plan.has_only_snapshots;
-            let snapshots =
-                has_snapshots.then(|| Snapshots::new(own.iter().map(|partition| partition.partition)));
+            let snapshots = if has_snapshots {
+                Some(Snapshots::new(own.iter().map(|partition| partition.partition)))
+            } else {
+                None
+            };
             let state = TopicState { plan, snapshots, is_shared: own.len() < all.len(), skipped_messages: 0 };
             assignment.topics.insert(topic.clone(), state);
             partitions.extend(own);

@@ -150,7 +150,7 @@ impl Api {
         let request_path = format!("{status_path}/{request_id}");
         let completed_request = self.poll_until("the change is still running", || {
             let request = self.get(&request_path)?["request"].take();
-            Ok((request["complete"] == true).then_some(request))
+            Ok(if request["complete"] == true { Some(request) } else { None })
         });
         // Delete the request whatever its outcome. If that fails, the server expires it later.
         let _ = self.send("DELETE", &request_path, None);
@@ -437,7 +437,7 @@ impl Api {
         timeout_message: &str,
         mut condition: impl FnMut() -> Result<bool>,
     ) -> Result<()> {
-        self.poll_until(timeout_message, || Ok(condition()?.then_some(())))
+        self.poll_until(timeout_message, || Ok(if condition()? { Some(()) } else { None }))
     }
 }
 

@@ -69,7 +69,8 @@ impl Validator<'_> {
         expected: Option<String>,
         message: String,
     ) {
-        let (component, actual) = (path.to_owned(), actual.map(str::to_owned));
+        let component = path.to_owned();
+        let actual = actual.map(str::to_owned);
         self.violations.push(Violation { component, check, actual, expected, message });
     }
 
@@ -107,7 +108,8 @@ impl Validator<'_> {
         let class = component["type"].as_str().unwrap_or_default();
         let candidates = self.catalogue.get(class);
         let bundle_field = |name: &str| component["bundle"][name].as_str().unwrap_or_default();
-        let (archive, version) = (bundle_field("artifact"), bundle_field("version"));
+        let archive = bundle_field("artifact");
+        let version = bundle_field("version");
         let Some(extension) = candidates
             .iter()
             .find(|candidate| candidate.bundle.0 == archive && candidate.bundle.1 == version)

@@ -47,11 +47,10 @@ impl Api {
                 }
             }
         }
-        group["processGroups"]
-            .as_array_mut()
-            .into_iter()
-            .flatten()
-            .try_for_each(|child| self.adapt_group(child, cache))
+        for child in group["processGroups"].as_array_mut().into_iter().flatten() {
+            self.adapt_group(child, cache)?;
+        }
+        Ok(())
     }
 }
 

@@ -18,7 +18,7 @@ impl std::str::FromStr for Version {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut numbers = text.split('.').map(|part| {
             let is_number = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-            is_number.then(|| part.parse::<u32>().ok()).flatten()
+            if is_number { part.parse::<u32>().ok() } else { None }
         });
         match (numbers.next().flatten(), numbers.next().flatten(), numbers.next().flatten(), numbers.next()) {
             (Some(2..), Some(_), Some(_), Some(_)) | (None, ..) | (_, None, ..) | (_, _, None, _) => {

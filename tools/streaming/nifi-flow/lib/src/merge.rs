@@ -241,15 +241,11 @@ mod tests {
 
     #[test]
     fn keeps_an_added_processor_and_its_input_but_drops_a_connection_into_the_flow() {
-        let (read_processor, audit_processor) = (
-            json!({"identifier": uuid("Read")}),
-            json!({"identifier": MANUAL_COMPONENT_ID, "name": "Audit"}),
-        );
+        let read_processor = json!({"identifier": uuid("Read")});
+        let audit_processor = json!({"identifier": MANUAL_COMPONENT_ID, "name": "Audit"});
         let connection = |name: &str, from: &str, to: &str| json!({"identifier": name, "source": {"id": from}, "destination": {"id": to}});
-        let (tap, inlet) = (
-            connection("tap", &uuid("Read"), MANUAL_COMPONENT_ID),
-            connection("inlet", MANUAL_COMPONENT_ID, &uuid("Read")),
-        );
+        let tap = connection("tap", &uuid("Read"), MANUAL_COMPONENT_ID);
+        let inlet = connection("inlet", MANUAL_COMPONENT_ID, &uuid("Read"));
         let live_flow = flow(&[read_processor.clone(), audit_processor.clone()], &[tap.clone(), inlet]);
         let merged_flow =
             merge(&flow(std::slice::from_ref(&read_processor), &[]), &live_flow, &|_, _, _| false).unwrap();

@@ -75,11 +75,13 @@ impl Client {
                     if may_try_admin && credential.source.as_deref() != Some("admin") =>
                 {
                     credential.source = Some("admin".to_owned());
-                    (may_try_admin, login_error) = (false, Some(error));
+                    may_try_admin = false;
+                    login_error = Some(error);
                 }
                 (Err(error @ Error::Auth(_)), ..) => return Err(login_error.unwrap_or(error)),
                 (Err(_), Some(primary), _) if options.direct_connection.is_none() && !target.is_srv() => {
-                    (options.hosts, options.direct_connection) = (vec![primary], Some(true));
+                    options.hosts = vec![primary];
+                    options.direct_connection = Some(true);
                 }
                 (Err(error @ Error::NoPrimary(_)), ..) => retry.after(error)?,
                 (Ok(_), ..) => return Ok(client),

@@ -38,7 +38,10 @@ struct Digits {
 
 impl Digits {
     fn parse(text: &str) -> Option<Self> {
-        let literal = Literal::parse(text).filter(|_| !text.starts_with('+'))?;
+        if text.starts_with('+') {
+            return None;
+        }
+        let literal = Literal::parse(text)?;
         let powers = literal.significant_powers().unwrap_or_default();
         let is_negative = literal.is_negative && !powers.is_empty();
         Some(Self { is_negative, exponent: powers.start, significant_text: literal.digits(powers) })
@@ -50,9 +53,12 @@ impl Digits {
         let spare_digits = 34_usize.checked_sub(self.significant_text.len())?;
         let zero_count = usize::try_from(self.exponent).unwrap_or_default().min(spare_digits);
         let exponent = self.exponent - i64::try_from(zero_count).ok()?;
-        let (sign, zeros) = (if self.is_negative { "-" } else { "" }, "0".repeat(zero_count));
+        let sign = if self.is_negative { "-" } else { "" };
+        let zeros = "0".repeat(zero_count);
         let coefficient = if self.significant_text.is_empty() { "0" } else { &self.significant_text };
-        DECIMAL_EXPONENTS.contains(&exponent).then_some(())?;
+        if !DECIMAL_EXPONENTS.contains(&exponent) {
+            return None;
+        }
         format!("{sign}{coefficient}{zeros}E{exponent}").parse().ok()
     }
 }

@@ -77,9 +77,13 @@ impl TopologyWatcher {
     /// Returns a primary that the driver dropped, because the replica set lists it under another address.
     pub(crate) fn dropped_primary(&self) -> Option<ServerAddress> {
         let state = self.state();
-        let (description, primary) = (state.description.as_ref()?, state.primary.as_ref()?);
+        let description = state.description.as_ref()?;
+        let primary = state.primary.as_ref()?;
         let is_same_set = description.set_name() == state.set_name.as_ref() && state.set_name.is_some();
-        (is_same_set && !description.servers().contains_key(primary)).then(|| primary.clone())
+        if !is_same_set || description.servers().contains_key(primary) {
+            return None;
+        }
+        Some(primary.clone())
     }
 
     /// Replaces the driver's dump of the topology in an error by the state of each host.

@@ -143,7 +143,7 @@ impl StoreTarget<'_> {
         self.delete_rows(&|_, found| {
             let (stamp, _) = Stamp::split(found.position.as_deref().unwrap_or_default());
             let is_lacking = stamp.map_or(!keeps_unstamped, |stamp| state.is_lacking(whole, &stamp));
-            Ok(is_lacking.then(|| position.clone()))
+            Ok(if is_lacking { Some(position.clone()) } else { None })
         })
     }
 }

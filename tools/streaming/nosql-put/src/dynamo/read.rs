@@ -45,7 +45,8 @@ impl Dynamo {
         let mut found = HashMap::new();
         while !pending.is_empty() {
             let keys = pending.split_off(pending.len().saturating_sub(MAX_KEYS_PER_REQUEST));
-            let (key_count, mut request) = (keys.len(), json!({"Keys": keys, "ConsistentRead": true}));
+            let key_count = keys.len();
+            let mut request = json!({"Keys": keys, "ConsistentRead": true});
             if !with_rows {
                 self.project(&mut request, &[VERSION_ATTRIBUTE, POSITION_ATTRIBUTE, DELETED_ATTRIBUTE]);
             }
@@ -123,7 +124,7 @@ fn decode_item(item: &Value, with_row: bool) -> Found {
         version: item[VERSION_ATTRIBUTE]["N"].as_str().and_then(|version| version.parse().ok()),
         position: item[POSITION_ATTRIBUTE]["S"].as_str().map(str::to_owned),
         is_deleted: item.get(DELETED_ATTRIBUTE).is_some(),
-        row: with_row.then(|| decode_map(item)),
+        row: if with_row { Some(decode_map(item)) } else { None },
     }
 }
 

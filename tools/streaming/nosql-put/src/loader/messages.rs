@@ -163,11 +163,14 @@ impl Loader<'_> {
             return self.take_snapshot_record(line, stamp).map(|()| Handling::Done);
         }
 
-        let is_flattened = match &message.value {
-            _ if self.is_keyed_by_envelope => false,
-            _ if stamp.snapshot == 0 && tracked.state.has_unmarked_changes => true,
-            Some(row) => stamp.snapshot == 0 && (has_marker(row) || has_debezium_headers(line.bytes)),
-            None => self.is_merging || stamp.snapshot > 0 && read_log()?.is_some(),
+        let is_flattened = if self.is_keyed_by_envelope {
+            false
+        } else {
+            match &message.value {
+                _ if stamp.snapshot == 0 && tracked.state.has_unmarked_changes => true,
+                Some(row) => stamp.snapshot == 0 && (has_marker(row) || has_debezium_headers(line.bytes)),
+                None => self.is_merging || stamp.snapshot > 0 && read_log()?.is_some(),
+            }
         };
         if is_flattened {
             return Ok(Handling::Usual);
@@ -214,7 +217,7 @@ impl Loader<'_> {
 
         let has_version = self.parser.has_version_field() && log.is_empty();
         let candidate = Candidate {
-            stamp: Stamp { version: has_version.then_some(item.version), ..stamp.clone() },
+            stamp: Stamp { version: if has_version { Some(item.version) } else { None }, ..stamp.clone() },
             has_message_key,
             is_unique: self.source.marked_topic.as_ref().is_none_or(|topic| topic.has_unique_keys),
         };

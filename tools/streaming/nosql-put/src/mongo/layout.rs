@@ -85,7 +85,7 @@ pub(super) fn decode(document: &Document, with_row: bool) -> Found {
         version: version.and_then(|version| version.try_into().ok()),
         position: document.get_str(POSITION_FIELD.as_str()).ok().map(str::to_owned),
         is_deleted: document.contains_key(DELETED_FIELD.as_str()),
-        row: with_row.then(|| document_to_json(document)),
+        row: if with_row { Some(document_to_json(document)) } else { None },
     }
 }
 
@@ -175,7 +175,8 @@ mod tests {
     #[test]
     fn a_stored_row_is_read_back_as_the_same_document() {
         let row = r#"{"a":[1,0.1,1e-300,null,true],"b":{"n":-12345678901234567890.12345,"s":"é\n"}}"#;
-        let (mut stored, mut again) = (RawDocumentBuf::new(), RawDocumentBuf::new());
+        let mut stored = RawDocumentBuf::new();
+        let mut again = RawDocumentBuf::new();
         mongo::append_json(&mut stored, row.as_bytes(), &[]).unwrap();
         let read = decode(&Document::try_from(&*stored).unwrap(), true).row.unwrap();
         mongo::append_json(&mut again, read.as_bytes(), &[]).unwrap();

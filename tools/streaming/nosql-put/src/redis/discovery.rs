@@ -33,7 +33,8 @@ impl Topology {
     }
 
     fn from_cluster(cluster: &ClusterTopology) -> Self {
-        let (mut shards, mut slots) = (Vec::new(), HashMap::new());
+        let mut shards = Vec::new();
+        let mut slots = HashMap::new();
         for shard in cluster.shards() {
             let numbers = shard.slot_ranges().iter().flat_map(|(first, last)| *first..=*last);
             slots.extend(numbers.filter_map(Slot::new).map(|slot| (slot, shards.len())));

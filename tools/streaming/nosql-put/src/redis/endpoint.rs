@@ -97,7 +97,8 @@ impl Endpoint {
         let (scheme, rest) = url.split_once(':').ok_or(SYNTAX_HELP)?;
         let scheme = scheme.to_lowercase().replace("valkey", "redis");
         let (family, variant) = scheme.split_once(['+', '-']).unwrap_or((&scheme, ""));
-        let mut parts = Parts { is_tls: (family == "rediss").then_some(true), ..Parts::default() };
+        let mut parts =
+            Parts { is_tls: if family == "rediss" { Some(true) } else { None }, ..Parts::default() };
         match (family, variant) {
             ("unix", "") | ("redis", "unix" | "socket") => parts.read_socket(rest)?,
             ("redis" | "rediss", "" | "cluster" | "sentinel") => {
@@ -154,7 +155,10 @@ impl Parts {
         if let Some(database) = segments.next() {
             self.endpoint.database = database.parse().map_err(|_| SYNTAX_HELP)?;
         }
-        segments.next().map_or(Ok(()), |_| Err(SYNTAX_HELP.to_owned()))
+        if segments.next().is_some() {
+            return Err(SYNTAX_HELP.to_owned());
+        }
+        Ok(())
     }
 
     /// Reads `[USER][:PASSWORD]@` if the text starts with it, and returns the rest.

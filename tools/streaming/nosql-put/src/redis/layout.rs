@@ -57,7 +57,7 @@ pub(super) fn decode_key(table: &str, name: &[u8], has_sk: bool) -> Option<RowKe
     let key = RowKey { pk: next()?, sk: if has_sk { Some(next()?) } else { None } };
     let mut encoded = Vec::new();
     encode_key(table, &key.pk, key.sk.as_ref(), &mut encoded);
-    (encoded == name).then_some(key)
+    if encoded == name { Some(key) } else { None }
 }
 
 pub(super) fn key_pattern(table: &str) -> String {
@@ -72,23 +72,29 @@ pub(super) fn decode_value(value: &[u8]) -> Option<Found> {
         (Some("v"), value) => found.version = value.text().and_then(|digits| digits.parse().ok()),
         (Some("pos"), value) => found.position = value.text().map(std::borrow::Cow::into_owned),
         (Some("row"), ndjson::Value::Object(row)) => {
-            (found.row, found.is_deleted) = (Some(row.to_owned()), false);
+            found.row = Some(row.to_owned());
+            found.is_deleted = false;
         }
         _ => {}
     });
     let is_ours = result.is_ok() && value.starts_with(VALUE_PREFIX) && value.get(26) == Some(&b'"');
-    (!value.is_empty()).then(|| if is_ours { found } else { Found::default() })
+    if value.is_empty() {
+        return None;
+    }
+    Some(if is_ours { found } else { Found::default() })
 }
 
 /// Replaces the contents of `value` with `{"v":"00000000000000000007","pos":…,"row":…}`. A tombstone has no `row`,
 /// and only an item from change records has `pos`.
 pub(super) fn encode_value(item: &Item, value: &mut Vec<u8>) {
-    let (mut digits, mut rest) = ([b'0'; 20], item.version);
+    let mut digits = [b'0'; 20];
+    let mut rest = item.version;
     for digit in digits.iter_mut().rev() {
         if rest == 0 {
             break;
         }
-        (*digit, rest) = (b'0' + (rest % 10) as u8, rest / 10);
+        *digit = b'0' + (rest % 10) as u8;
+        rest /= 10;
     }
     value.clear();
     value.extend_from_slice(VALUE_PREFIX);

@@ -85,7 +85,10 @@ impl Ledger {
 /// Returns the node of an `ASK` redirection. Without a host, it is on that of `origin`.
 pub(super) fn ask_target(reply: &redis::ServerError, origin: &Address) -> Option<Address> {
     let Address::Tcp(origin) = origin else { return None };
-    let error = (reply.code() == "ASK").then(|| RedisError::from(reply.clone()))?;
+    if reply.code() != "ASK" {
+        return None;
+    }
+    let error = RedisError::from(reply.clone());
     let (host, port) = error.redirect_node()?.0.rsplit_once(':')?;
     let host = if host.is_empty() { &origin.host } else { host.trim_matches(['[', ']']) };
     Some(Address::Tcp(values::Address { host: host.to_owned(), port: port.parse().ok()? }))
@@ -290,7 +293,8 @@ impl Primary {
     }
 
     fn read_set_replies(&mut self, items: &mut std::vec::IntoIter<Item>, ledger: &mut Ledger) -> Result<()> {
-        let (item_count, mut existing_count) = (items.len(), 0);
+        let item_count = items.len();
+        let mut existing_count = 0;
         while let Some(item) = items.as_slice().first() {
             match self.read_reply()? {
                 Value::Okay => {
@@ -354,7 +358,8 @@ impl Primary {
 
 /// Appends the commands that write a batch. `script` is its digest and its `touch` argument.
 fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, bool), out: &mut Vec<u8>) {
-    let (mut command, mut scratch) = (Cmd::new(), Vec::new());
+    let mut command = Cmd::new();
+    let mut scratch = Vec::new();
     let items_per_command = if mode == WriteMode::Script { items.len().max(1) } else { 1 };
     for items in items.chunks(items_per_command) {
         command.clear();

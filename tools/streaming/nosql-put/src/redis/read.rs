@@ -24,7 +24,9 @@ impl Redis {
         let values = self.read_values(&names)?;
         let mut found: Vec<_> = values.iter().map(|value| layout::decode_value(value)).collect();
         self.confirm_reads(keys, &names, &found)?;
-        found.iter_mut().flatten().filter(|_| !with_rows).for_each(|found| found.row = None);
+        for found in found.iter_mut().flatten().filter(|_| !with_rows) {
+            found.row = None;
+        }
         Ok(found)
     }
 

@@ -87,7 +87,8 @@ impl Replication {
         match count {
             Ok(count) if self.census != Census::Unavailable => self.required = self.required.max(count),
             Err(error) if self.census == Census::Info && error.is_unsupported_command() => {
-                (self.census, self.counted_at) = (Census::Wait, None);
+                self.census = Census::Wait;
+                self.counted_at = None;
             }
             // Other errors also strike the writes that follow.
             _ => {}
@@ -116,7 +117,8 @@ impl Replication {
                         "allow the user WAIT, or accept this with ?replicas=0",
                     );
                 }
-                (self.census, self.required) = (Census::Unavailable, 0);
+                self.census = Census::Unavailable;
+                self.required = 0;
             }
             // UNBLOCKED, or WAIT on what is now a replica.
             Err(Error::Reply(text)) => return Err(Error::NoPrimary(text)),
@@ -131,7 +133,9 @@ impl Replication {
         let is_over = self.census != Census::Fixed
             && self.lagging_since.is_some_and(|at| at.elapsed() >= REPLICA_GRACE);
         if is_over {
-            (self.required, self.lagging_since, self.has_given_up_replicas) = (0, None, true);
+            self.required = 0;
+            self.lagging_since = None;
+            self.has_given_up_replicas = true;
         }
         is_over
     }

@@ -65,7 +65,8 @@ impl Processor<'_> {
                     replay_from: start_offset,
                     ..MergerMetadata::default()
                 });
-                let (plan, source_count) = (&self.job.plan, self.input_partitions.len());
+                let plan = &self.job.plan;
+                let source_count = self.input_partitions.len();
                 let merger =
                     Merger::recover(plan, source_count, metadata, next_offset, self.connection, partition)?;
                 self.mergers.insert(partition.partition, merger);
@@ -131,10 +132,8 @@ impl Processor<'_> {
         let parts_partitions: Vec<_> = (0..self.parts_partition_count)
             .map(|number| TopicPartition::new(&self.parts_topic, number))
             .collect();
-        let (start_offsets, end_offsets) = (
-            self.cluster.start_offsets(&parts_partitions).context(&context)?,
-            self.cluster.end_offsets(&parts_partitions).context(&context)?,
-        );
+        let start_offsets = self.cluster.start_offsets(&parts_partitions).context(&context)?;
+        let end_offsets = self.cluster.end_offsets(&parts_partitions).context(&context)?;
         let mut has_earlier_output = start_offsets.values().any(|start| *start > 0);
         for partition in &parts_partitions {
             let end_offset = end_offsets.get(partition).copied().unwrap_or_default();

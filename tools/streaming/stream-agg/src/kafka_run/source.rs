@@ -159,8 +159,11 @@ impl Source {
             return vec![PartsMessage::EventTime(self.global_index, i64::MAX)];
         }
         let event_time = latest_us.map(|latest_us| PartsMessage::EventTime(self.global_index, latest_us));
-        let idle_notice =
-            (self.is_at_eof && self.is_silent(idle)).then_some(PartsMessage::Idle(self.global_index));
+        let idle_notice = if self.is_at_eof && self.is_silent(idle) {
+            Some(PartsMessage::Idle(self.global_index))
+        } else {
+            None
+        };
         event_time.into_iter().chain(idle_notice).collect()
     }
 
@@ -211,7 +214,8 @@ impl Source {
             self.history.pop_front();
         }
         let (replay_from, replay_latest_us, _) = self.history[0];
-        let (is_finished, last_message_ms) = (self.is_finished, self.last_message_ms);
+        let is_finished = self.is_finished;
+        let last_message_ms = self.last_message_ms;
         SourceMetadata {
             plan: fingerprint.to_owned(),
             latest_us,

@@ -236,7 +236,8 @@ impl<D: Database> ChangeLoader<D> {
         }
 
         self.holds_changes |= !change.is_snapshot && layout.other_indexes != OtherIndexes::None;
-        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let before = change.before.as_deref();
+        let after = change.after.as_deref();
         let lookup_columns = self.guard.lookup_columns(&change);
         let is_found_by_lookup = after.is_none()
             && !lookup_columns.is_empty()
@@ -255,7 +256,7 @@ impl<D: Database> ChangeLoader<D> {
                 Err(error) => return Ok(Err(error)),
             };
             let row = after.map(|after| with_key(after, &key, &change.unchanged));
-            let old_row = (row.is_none() || old_key != key).then(|| old_key.clone().into());
+            let old_row = if row.is_none() || old_key != key { Some(old_key.clone().into()) } else { None };
             ([Some(key), Some(old_key)], row.into_iter().chain(old_row).collect())
         };
         for row in rows {
@@ -284,9 +285,11 @@ impl<D: Database> ChangeLoader<D> {
         commits: &[Commit],
     ) -> Result<Vec<Load>, Failure> {
         let context = format!("reading the lake {url}");
-        let (mut inputs, mut group_rows) = (Vec::new(), 0);
+        let mut inputs = Vec::new();
+        let mut group_rows = 0;
         for (index, commit) in commits.iter().enumerate() {
-            (self.input, self.rows) = (index, 0);
+            self.input = index;
+            self.rows = 0;
             let sha256 = read_commit(lake, commit, &context, &mut |line| self.push_line(line))?;
             inputs.push((commit_load_id(commit), sha256, self.rows));
             group_rows += self.rows;
@@ -330,7 +333,9 @@ fn row_key(layout: &Layout, rows: [Option<&str>; 2]) -> Result<String, RowError>
     let mut fields = vec![None; layout.key_columns.len()];
     for row in rows.into_iter().flatten() {
         let _ = ndjson::for_each_field(row.as_bytes(), |name, value| {
-            if let Some(index) = layout.key_index(&name.decode()).filter(|_| value != Value::Null) {
+            if let Some(index) = layout.key_index(&name.decode())
+                && value != Value::Null
+            {
                 fields[index].get_or_insert(value);
             }
         });

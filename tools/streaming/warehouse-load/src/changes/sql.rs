@@ -215,8 +215,9 @@ impl Layout {
     }
 
     pub(super) fn write_state(&self, text: &str) -> [Statement; 2] {
-        let (versions, name, text) =
-            (self.versions(), (self.literal)(&self.table_name()), (self.literal)(text));
+        let versions = self.versions();
+        let name = (self.literal)(&self.table_name());
+        let text = (self.literal)(text);
         [
             format!("DELETE FROM {versions} WHERE {}", self.is_state()),
             format!("INSERT INTO {versions} ({VERSION_COLUMNS}) VALUES ({name}, {name}, {text}, 's')"),
@@ -230,7 +231,8 @@ impl Layout {
 
     /// Deletes all rows and versions; with `keeps_staged`, only those whose key is not staged.
     pub(super) fn truncate(&self, keeps_staged: bool) -> Vec<Statement> {
-        let (target, mut versions) = (self.target(), self.delete_all_versions());
+        let target = self.target();
+        let mut versions = self.delete_all_versions();
         if self.columns.is_empty() {
             return vec![versions];
         }
@@ -255,7 +257,9 @@ impl Layout {
     /// Writes the staged rows and their versions. `flag_sets` are the distinct flags of the `upsert_count` rows that
     /// are not deleted.
     pub(super) fn write(&self, flag_sets: &BTreeSet<String>, upsert_count: usize) -> Vec<Statement> {
-        let (target, table, versions) = (self.target(), quote_identifier(&self.table), self.versions());
+        let target = self.target();
+        let table = quote_identifier(&self.table);
+        let versions = self.versions();
         let has_action = |action| format!("{STAGING_TABLE}.\"action\" = '{action}'");
         let has_key = self.has_staged_key(&table);
         let mut statements: Vec<String> = self.copy_from_base(flag_sets).into_iter().collect();
@@ -268,7 +272,11 @@ impl Layout {
         if !assignments.is_empty() {
             let condition = format!("{} AND {has_key}", has_action(UPSERT));
             let sql = format!("UPDATE {target} SET {assignments} FROM {STAGING_TABLE} WHERE {condition}");
-            let fallback = (self.other_indexes == OtherIndexes::Replaceable).then(|| self.replace_rows());
+            let fallback = if self.other_indexes == OtherIndexes::Replaceable {
+                Some(self.replace_rows())
+            } else {
+                None
+            };
             leading.push(Statement { sql, check: None, fallback });
         }
         if flag_sets.len() > MAX_INSERTS {
@@ -339,15 +347,18 @@ impl Layout {
         let copied =
             (0..self.columns.len()).filter(|index| any_has(flag_sets, *index, |flag| flag == COPIED));
         let assignment = |index| {
-            let (is_copied, name) = (has_flag(index, COPIED), self.column(index));
+            let is_copied = has_flag(index, COPIED);
+            let name = self.column(index);
             format!("c{index} = CASE WHEN {is_copied} THEN t.{name} ELSE {STAGING_TABLE}.c{index} END")
         };
         let assignments = copied.map(assignment).collect::<Vec<_>>().join(", ");
         let equality = |(n, index)| format!("t.{} = {STAGING_TABLE}.b{n}", self.column(index));
         let is_base = self.key_indices().enumerate().map(equality).collect::<Vec<_>>().join(" AND ");
-        (!assignments.is_empty()).then(|| {
-            format!("UPDATE {STAGING_TABLE} SET {assignments} FROM {} AS t WHERE {is_base}", self.target())
-        })
+        if assignments.is_empty() {
+            return None;
+        }
+
+        Some(format!("UPDATE {STAGING_TABLE} SET {assignments} FROM {} AS t WHERE {is_base}", self.target()))
     }
 
     fn assignments(&self, flag_sets: &BTreeSet<String>) -> String {
@@ -357,7 +368,8 @@ impl Layout {
                 && any_has(flag_sets, *index, |flag| flag != MISSING)
         };
         let assignment = |index| {
-            let (name, value) = (self.column(index), format!("{STAGING_TABLE}.c{index}"));
+            let name = self.column(index);
+            let value = format!("{STAGING_TABLE}.c{index}");
             if !any_has(flag_sets, index, |flag| flag == MISSING) {
                 return format!("{name} = {value}");
             }

@@ -72,17 +72,20 @@ impl<D: Database> Table<D> {
         self.revision += 1;
         let text =
             json!({"revision": self.revision, "latest": self.latest.to_string(), "state": state.to_json()});
-        let (layout, text) = (self.layout(), text.to_string());
+        let layout = self.layout();
+        let text = text.to_string();
         let statements =
             [vec![layout.check_state(&self.state_text)], statements, layout.write_state(&text).to_vec()];
         self.database.execute(staged, &statements.concat())?;
-        (self.state_text, self.has_written) = (text, true);
+        self.state_text = text;
+        self.has_written = true;
         Ok(())
     }
 
     /// Returns the staged rows of the keys that a truncate does not remove.
     fn keys_after(&mut self, position: &Position) -> Result<Vec<String>, Failure> {
-        let (mut staged, mut last_key) = (Vec::new(), String::new());
+        let mut staged = Vec::new();
+        let mut last_key = String::new();
         loop {
             let rows = self.database.query(None, self.layout().select_version_page(&last_key, PAGE_ROWS))?;
             let is_last_page = rows.len() < PAGE_ROWS;
@@ -145,7 +148,9 @@ impl<D: Database> Target for Table<D> {
     }
 
     fn write(&mut self, writes: Vec<Write<String>>, state: &State) -> Result<bool, Failure> {
-        let (mut staged, mut flag_sets, mut upsert_count) = (Vec::new(), BTreeSet::new(), 0);
+        let mut staged = Vec::new();
+        let mut flag_sets = BTreeSet::new();
+        let mut upsert_count = 0;
         for Write { key, version, row, .. } in writes {
             self.latest.raise_to(&version);
             let mut staged_row = StagedRow::new(self.database.layout(), &key);
@@ -202,7 +207,8 @@ impl<D: Database> KeyLookup for Table<D> {
         let rows = self.database.query(Some(&staged), self.layout().select_keys(&indices))?;
         let layout = self.layout();
         let field = |(index, text): (usize, &Option<String>)| {
-            let (column, text) = (&layout.columns[index], text.as_deref()?);
+            let column = &layout.columns[index];
+            let text = text.as_deref()?;
             let value = match column.notation {
                 Notation::Bare => text.to_owned(),
                 Notation::Timestamp => {

@@ -52,7 +52,8 @@ pub(crate) fn follow(
     args: &FollowArgs,
     stop: &Arc<StopSignal>,
 ) -> cli::Result {
-    let (sink, signal) = (Sink::Warehouse(warehouse.clone()), Arc::clone(stop));
+    let sink = Sink::Warehouse(warehouse.clone());
+    let signal = Arc::clone(stop);
     let connection = BrokerArgs::from_documents(args.platform.clone()).connection(pipeline.kafka.as_ref())?;
     if warehouse.capture.is_none() {
         let connection = &connection.with_stop_check(move || signal.is_requested());
@@ -130,7 +131,8 @@ impl Tables {
             Some(schema) => schema.clone(),
             None => super::missing_table(&session, "").context(CONTEXT)?.schema,
         };
-        let (quoted, owner) = (quote_identifier(&schema), quote_literal(owner));
+        let quoted = quote_identifier(&schema);
+        let owner = quote_literal(owner);
         let ledger = format!("{quoted}.bareplane_copies");
         let tables = Self {
             session,
@@ -207,7 +209,8 @@ impl Tables {
 
     /// Reads a copy's state, and locks it if a transaction is open.
     fn stored_state(&self, topic: &str) -> cli::Result<Option<CopyState>> {
-        let (Self { ledger, owner, .. }, name) = (self, quote_literal(&copy_name(topic)));
+        let Self { ledger, owner, .. } = self;
+        let name = quote_literal(&copy_name(topic));
         let lock = if self.is_in_transaction { " FOR UPDATE" } else { "" };
         let json = self.value(&format!(
             "state FROM {ledger} WHERE name = {name} AND capture = {owner} AND storage = {}{lock}",
@@ -218,8 +221,9 @@ impl Tables {
 
     /// Returns whether the table exists. Fails if it has rows that are not this capture's.
     fn check_owner(&self, topic: &str) -> cli::Result<bool> {
-        let (Self { ledger, owner, .. }, target, name) =
-            (self, self.target(topic), quote_literal(&copy_name(topic)));
+        let Self { ledger, owner, .. } = self;
+        let target = self.target(topic);
+        let name = quote_literal(&copy_name(topic));
         let exists = self.value(&regclass(&target))?.is_some();
         let is_foreign = format!(
             "coalesce((SELECT capture <> {owner} FROM {ledger} WHERE name = {name}), EXISTS (SELECT FROM {target}))"
@@ -253,9 +257,11 @@ impl Tables {
             .describe_table(&format!("{}.{}", self.schema, copy_name(topic)))
             .context(CONTEXT)?
             .columns;
-        let (mut actions, mut retyped) = (Vec::new(), Vec::new());
+        let mut actions = Vec::new();
+        let mut retyped = Vec::new();
         for column in wanted {
-            let (name, sql_type) = (quote_column(&column.name), &column.sql_type);
+            let name = quote_column(&column.name);
+            let sql_type = &column.sql_type;
             match existing.iter().find(|other| other.name == warehouse_column(&column.name)) {
                 None => actions.push(format!("ADD COLUMN {name} {sql_type}")),
                 Some(other) if other.value_type == column.value_type && !other.is_array => {}
@@ -293,15 +299,18 @@ impl Tables {
     }
 
     fn alter(&self, topic: &str, actions: &[String]) -> cli::Result<()> {
-        actions.iter().try_for_each(|action| {
-            self.run(&format!("ALTER TABLE {} {action}", self.target(topic))).map(drop)
-        })
+        for action in actions.iter() {
+            self.run(&format!("ALTER TABLE {} {action}", self.target(topic))).map(drop)?;
+        }
+        Ok(())
     }
 
     /// Moves a snapshot into its table, and leaves the transaction open.
     fn replace_rows(&mut self, topic: &str) -> cli::Result<()> {
         let columns = self.lock_staging(topic)?;
-        let (staging, target, names) = (self.staging(topic), self.target(topic), name_list(columns.names()));
+        let staging = self.staging(topic);
+        let target = self.target(topic);
+        let names = name_list(columns.names());
         self.stored_state(topic)?;
         if !self.check_owner(topic)? {
             self.run(&format!("ALTER TABLE {staging} RENAME TO {}", quote_identifier(&copy_name(topic))))?;
@@ -333,10 +342,8 @@ impl Copies for Tables {
 
     fn begin_snapshot(&mut self, topic: &str, columns: &SourceColumns) -> cli::Result<()> {
         let definition = |column: &Column| format!("{} {}", quote_column(&column.name), column.sql_type);
-        let (staging, definitions) = (
-            self.staging(topic),
-            source_columns(columns).iter().map(definition).collect::<Vec<_>>().join(", "),
-        );
+        let staging = self.staging(topic);
+        let definitions = source_columns(columns).iter().map(definition).collect::<Vec<_>>().join(", ");
         self.begin()?;
         self.run(&format!("DROP TABLE IF EXISTS {staging}; CREATE TABLE {staging} ({definitions})"))?;
         let staging_oid = self.value(&format!("{}::oid", regclass(&staging)))?.unwrap_or_default();

@@ -79,7 +79,8 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
         let generated = generated.into_iter().map(|column| column.name).collect();
         self.validator = RowEncoder::new(columns.clone(), generated, &self.layout.key_columns)
             .with_substitutes(Vec::new());
-        (self.columns, self.has_staging) = (columns, false);
+        self.columns = columns;
+        self.has_staging = false;
     }
 
     fn run(&self, sql: &str) -> cli::Result<u64> {
@@ -130,7 +131,8 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
         };
         let mut encoder = RowEncoder::new(staging_columns.into_iter().map(column).collect(), Vec::new(), &[])
             .with_substitutes(required);
-        let (context, session) = (&self.layout.context, &self.loader.session);
+        let context = &self.layout.context;
+        let session = &self.loader.session;
         let mut copy = with_db_context(context, session.copy(&format!("COPY {STAGING_TABLE} FROM STDIN")))?;
         let mut buffer = Vec::new();
         for (index, row) in rows.iter().enumerate() {
@@ -184,7 +186,9 @@ impl Database for ChangeDatabase<'_, '_> {
     }
 
     fn execute(&mut self, staged_rows: Option<&[String]>, statements: &[Statement]) -> Result<(), Failure> {
-        staged_rows.map_or(Ok(()), |rows| self.stage(rows))?;
+        if let Some(rows) = staged_rows {
+            self.stage(rows)?;
+        }
         for Statement { sql, check, fallback } in statements {
             let result = match fallback {
                 Some(fallback) => self.loader.retry_on_duplicate(
@@ -209,7 +213,9 @@ impl Database for ChangeDatabase<'_, '_> {
     }
 
     fn query(&mut self, staged_rows: Option<&[String]>, query: String) -> Result<QueryRows, Failure> {
-        staged_rows.map_or(Ok(()), |rows| self.stage(rows))?;
+        if let Some(rows) = staged_rows {
+            self.stage(rows)?;
+        }
         Ok(with_db_context(&self.layout.context, self.loader.session.query(&query))?)
     }
 

@@ -34,7 +34,8 @@ impl ColumnChange {
 
     /// Returns the action of an `ALTER TABLE`.
     pub(super) fn action(&self) -> String {
-        let (name, sql_type) = (quote_identifier(&self.column().name), &self.column().sql_type);
+        let name = quote_identifier(&self.column().name);
+        let sql_type = &self.column().sql_type;
         match self {
             Self::Add(_) => format!("ADD COLUMN {name} {sql_type}"),
             Self::Retype(_) => format!("ALTER COLUMN {name} TYPE {sql_type} USING {name}::{sql_type}"),
@@ -114,8 +115,11 @@ impl Follower {
                 }
                 (Some(column), None) if self.extent == Extent::AddAndWiden => {
                     // `SQLite` stores any number in a column of any declared size.
-                    let any_number = (type_word.is_some() && matches!(value, Value::Number(_)))
-                        .then_some(ValueType::Decimal(None));
+                    let any_number = if type_word.is_some() && matches!(value, Value::Number(_)) {
+                        Some(ValueType::Decimal(None))
+                    } else {
+                        None
+                    };
                     let wanted = declared.map(|declared| declared.value_type).or(any_number);
                     let new_column = wanted.and_then(|wanted| widened(column, wanted));
                     changes.extend(new_column.filter(|column| fits(column, value)).map(ColumnChange::Retype));
@@ -153,7 +157,7 @@ impl Follower {
                 format!("{} {}", quote_identifier(&change.column().name), change.column().sql_type)
             };
             let key_list = key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ");
-            let primary_key = (!key.is_empty()).then(|| format!("PRIMARY KEY ({key_list})"));
+            let primary_key = if key.is_empty() { None } else { Some(format!("PRIMARY KEY ({key_list})")) };
             let items: Vec<_> = changes.iter().map(definition).chain(primary_key).collect();
             format!("CREATE TABLE {table} ({})", items.join(", "))
         } else {
@@ -178,7 +182,8 @@ pub(super) fn apply_changes(columns: &mut Vec<Column>, changes: &[ColumnChange])
         match (change, columns.iter_mut().find(|column| column.name == change.column().name)) {
             (ColumnChange::Add(new), _) => columns.push(new.clone()),
             (ColumnChange::Retype(new), Some(column)) => {
-                (column.sql_type, column.value_type) = (new.sql_type.clone(), new.value_type);
+                column.sql_type = new.sql_type.clone();
+                column.value_type = new.value_type;
             }
             (ColumnChange::Retype(_), None) => {}
         }
@@ -187,8 +192,10 @@ pub(super) fn apply_changes(columns: &mut Vec<Column>, changes: &[ColumnChange])
 
 /// Returns the name of a column, and the type as which its cells in a CSV file are read.
 pub(super) fn cell_type(column: &Column) -> Option<(String, String)> {
+    if column.is_array {
+        return None;
+    }
     let type_word = match column.value_type {
-        _ if column.is_array => return None,
         // A guess takes dates in any notation, and leaves `infinity` and amounts with a currency as text.
         ValueType::Date
         | ValueType::Timestamp(_)
@@ -247,8 +254,7 @@ fn declared_column(name: &str, type_word: &str, value: Value) -> Option<Column> 
         "date" => ValueType::Date,
         "json" => ValueType::Json,
         _ => {
-            let (precision, scale) =
-                type_word.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
+            let (precision, scale) = type_word.strip_circumfix("decimal(", ')')?.split_once(',')?;
             ValueType::Decimal(Some((precision.trim().parse().ok()?, scale.trim().parse().ok()?)))
         }
     };
@@ -304,7 +310,7 @@ fn widened(column: &Column, other: ValueType) -> Option<Column> {
         (Int(_) | Decimal(_), Int(_) | Decimal(_) | Real(_)) => {
             Decimal(digits(column.value_type).zip(digits(other)).and_then(|((a, m), (b, n))| {
                 let precision = u16::try_from(a.max(b) + i32::from(m.max(n))).ok()?;
-                (precision <= 1000).then_some((precision, m.max(n)))
+                if precision <= 1000 { Some((precision, m.max(n))) } else { None }
             }))
         }
         (Real(_), Real(_)) => Real(8),

@@ -28,7 +28,7 @@ pub(crate) fn load(loader: &mut Loader, source: &ParquetTopic, run: &mut Run) ->
             // its URL is unchanged.
             let should_compare = (recorded_load.source != *url || !url.starts_with("s3://"))
                 && compared_sources.insert(recorded_load.source.clone());
-            let sha256 = should_compare.then(|| commit_sha256(lake, &commit, &recorded_load)).flatten();
+            let sha256 = if should_compare { commit_sha256(lake, &commit, &recorded_load) } else { None };
             require_same_rows(&commit, sha256.as_deref(), &recorded_load, &context)?;
             add_counts(total, &recorded_load);
         } else {

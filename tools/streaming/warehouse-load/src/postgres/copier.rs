@@ -111,7 +111,7 @@ impl<'a> RowCopier<'a> {
             let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
             return self.reject(&row, RowError::whole_row(reason));
         }
-        let value = super::lines::message_value(line.bytes).filter(|_| !self.stores_records);
+        let value = if self.stores_records { None } else { super::lines::message_value(line.bytes) };
         let value = value.map_or(line.bytes, str::as_bytes);
         let payload = match self.decoder.as_mut().map_or(Ok(None), |decoder| decoder.plain_row(value)) {
             Ok(payload) => payload,
@@ -162,11 +162,13 @@ impl<'a> RowCopier<'a> {
         apply_changes(&mut columns, &changes);
         let is_loaded =
             |change: &&ColumnChange| columns.iter().any(|column| column.name == change.column().name);
-        for change in changes.iter().filter(is_loaded).filter(|_| self.should_send && self.is_staged) {
-            with_db_context(
-                &self.context,
-                self.session.execute(&Statements::alter_staging(&change.action())),
-            )?;
+        if self.should_send && self.is_staged {
+            for change in changes.iter().filter(is_loaded) {
+                with_db_context(
+                    &self.context,
+                    self.session.execute(&Statements::alter_staging(&change.action())),
+                )?;
+            }
         }
         encoder.set_columns(columns.clone());
         sql.set_columns(columns);

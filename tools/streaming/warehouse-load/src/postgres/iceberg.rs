@@ -261,7 +261,7 @@ impl Loader<'_> {
         let rows = self.removed_rows(has_staged_rows);
         let count = self.execute(context, &format!("DELETE FROM {rows}"))?;
         let has_rows_left = self.holds(&format!("EXISTS (SELECT FROM {rows})"))?;
-        Ok((!has_rows_left).then_some(count))
+        Ok(if has_rows_left { None } else { Some(count) })
     }
 
     fn copy_removed(&self, step: &Step, context: &str) -> cli::Result<()> {

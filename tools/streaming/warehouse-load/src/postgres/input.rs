@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn skips_empty_lines_but_hashes_every_byte() {
-        let (mut received_lines, input_bytes) = (Vec::new(), b"{}\n\n{\"a\":1}");
+        let mut received_lines = Vec::new();
+        let input_bytes = b"{}\n\n{\"a\":1}";
         let sha256 = read_lines::<Error>(&input_bytes[..], "reading", &mut |line| {
             received_lines.push((line.number, line.bytes.to_vec()));
             Ok(())

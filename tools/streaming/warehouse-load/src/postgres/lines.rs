@@ -63,7 +63,10 @@ struct FlattenedFilter {
 
 impl FlattenedFilter {
     fn new(loader: &Loader) -> Option<Self> {
-        (!loader.key_columns.is_empty()).then(|| Self {
+        if loader.key_columns.is_empty() {
+            return None;
+        }
+        Some(Self {
             markers: [DELETED_FIELD, "__op"].into_iter().filter(|name| !loader.takes_field(name)).collect(),
             applies_messages: !loader.takes_field("record"),
             applies_payloads: !loader.takes_field("payload"),
@@ -71,7 +74,8 @@ impl FlattenedFilter {
     }
 
     fn matches(&self, line: &[u8]) -> bool {
-        let (mut is_marked, mut has_payload) = (false, false);
+        let mut is_marked = false;
+        let mut has_payload = false;
         let result = ndjson::for_each_field(line, |name, value| {
             let name = name.as_plain_str().unwrap_or_default();
             is_marked |= self.markers.contains(&name) || is_unavailable(value);
@@ -103,7 +107,8 @@ fn change_loader<'a, 'b>(
 }
 
 fn finish_changes(mut changes: ChangeLoader<ChangeDatabase>) -> Result<(Load, Vec<String>), Failure> {
-    let (load, statements) = (changes.finish()?, changes.plan());
+    let load = changes.finish()?;
+    let statements = changes.plan();
     Ok((Load { computed: changes.into_database().skipped_fields(), ..load }, statements))
 }
 
@@ -166,7 +171,8 @@ impl<'a, 'b> Sink<'a, 'b> {
         if !is_flattened && !is_change(line, |name| loader.takes_field(name)) {
             return Ok(Self::Rows(Box::new(RowCopier::new(loader, identity, should_apply))));
         }
-        if let Some(batch) = loader.batch.as_ref().filter(|_| !starts_anew(line))
+        if let Some(batch) = &loader.batch
+            && !starts_anew(line)
             && let Some(held_number) = loader.find_gap()?
         {
             batch.check_follows(held_number, &format!("loading {batch} into {}", loader.table_name()))?;
@@ -182,9 +188,10 @@ impl<'a, 'b> Sink<'a, 'b> {
     }
 
     fn push_held_lines(&mut self, lines: &mut Vec<(Vec<u8>, u64, u64)>) -> Result<(), Failure> {
-        lines.drain(..).try_for_each(|(bytes, number, length_bytes)| {
-            self.push_line(&Line { bytes: &bytes, number, offset: 0, length_bytes })
-        })
+        for (bytes, number, length_bytes) in lines.drain(..) {
+            self.push_line(&Line { bytes: &bytes, number, offset: 0, length_bytes })?;
+        }
+        Ok(())
     }
 }
 
@@ -211,8 +218,11 @@ fn read_first_kind(
     read_rows: &mut ReadRows,
     should_apply: bool,
 ) -> Result<(Content, Option<Remainder>, String), Failure> {
-    let (filter, mut remainder) = (FlattenedFilter::new(loader), None);
-    let (mut loader, mut sink, mut held_lines) = (Some(loader), None, Vec::new());
+    let filter = FlattenedFilter::new(loader);
+    let mut remainder = None;
+    let mut loader = Some(loader);
+    let mut sink = None;
+    let mut held_lines = Vec::new();
     let sha256 = read_rows(&mut |line| {
         if message::is_bare_mark(line.bytes) {
             return Ok(());

@@ -298,7 +298,8 @@ impl Loader<'_> {
             with_db_context(&context, self.session.roll_back())?;
             return Ok((Answer::Yes, recorded_load));
         }
-        let (target, source) = (self.table_name(), identity.source.clone());
+        let target = self.table_name();
+        let source = identity.source.clone();
         let (load, is_complete) = match content {
             Content::Rows(summary) => self.merge_rows(&context, summary)?,
             Content::Changes(load, _) => (load, true),
@@ -325,7 +326,7 @@ impl Loader<'_> {
         }
         let mut changes = ChangeLoader::new(ChangeDatabase::new(self, url, true)?, true)?;
         match changes.load_commits(lake, url, commits) {
-            Ok(loads) => Ok(self.commit(&context, &loads)?.then_some(loads)),
+            Ok(loads) => Ok(if self.commit(&context, &loads)? { Some(loads) } else { None }),
             Err(failure) => self.abandon(&context, failure).map(|()| None),
         }
     }
@@ -406,10 +407,9 @@ impl Loader<'_> {
         for (column, reason) in std::mem::take(&mut self.follower.substitutions) {
             cli::warn(format!("{context}: {column}: {reason}"));
         }
-        self.follower
-            .statements
-            .drain(..)
-            .for_each(|statement| cli::warn(format!("following the source: {statement}")));
+        for statement in self.follower.statements.drain(..) {
+            cli::warn(format!("following the source: {statement}"));
+        }
         Ok(true)
     }
 
@@ -471,7 +471,8 @@ impl Loader<'_> {
             updated = affected_rows - inserted;
         }
         updated += replaced_rows;
-        (load.inserted, load.updated) = (inserted, updated);
+        load.inserted = inserted;
+        load.updated = updated;
         load.unchanged = rows_in_table.saturating_sub(inserted + updated);
         Ok(())
     }
@@ -483,8 +484,8 @@ impl Loader<'_> {
         let rows = with_db_context(context, self.session.query(&query))?;
         for row in &rows {
             let cell = |index: usize| row.get(index).and_then(Option::as_deref).unwrap_or_default();
-            let (line, column_number): (u64, usize) =
-                (cell(0).parse().unwrap_or(0), cell(1).parse().unwrap_or(1));
+            let line: u64 = cell(0).parse().unwrap_or(0);
+            let column_number: usize = cell(1).parse().unwrap_or(1);
             let field = sql.columns().get(column_number.saturating_sub(1)).map_or("", |column| &column.name);
             if !self.rejects.is_enabled() {
                 return Err(Error::invalid(format!("{context}: line {line}: {field}"), NOT_NULL_MESSAGE)

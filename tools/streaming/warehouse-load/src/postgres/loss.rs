@@ -112,8 +112,10 @@ impl Loader<'_> {
 
     /// Compares the table with the ledger and the versions of its keys. Needs an open transaction.
     pub(super) fn find_loss(&self) -> cli::Result<Option<Loss>> {
-        let (table, ledger) = (self.qualified(&self.target.table), self.qualified(self.ledger));
-        let (loads, versions) = (self.own_rows(self.ledger), self.own_rows(&self.versions_name()));
+        let table = self.qualified(&self.target.table);
+        let ledger = self.qualified(self.ledger);
+        let loads = self.own_rows(self.ledger);
+        let versions = self.own_rows(&self.versions_name());
         if !self.has_table(&ledger)? || !self.holds(&format!("EXISTS (SELECT FROM {loads})"))? {
             return Ok(None);
         }
@@ -132,7 +134,7 @@ impl Loader<'_> {
         } else {
             format!("EXISTS (SELECT FROM {loads} AND inserted + updated + unchanged > 0)")
         };
-        let loss_of_all = || Ok(self.holds(&had_rows)?.then_some(Loss::All));
+        let loss_of_all = || Ok(if self.holds(&had_rows)? { Some(Loss::All) } else { None });
         if self.target.columns.is_empty() {
             return loss_of_all();
         }
@@ -188,7 +190,13 @@ impl Loader<'_> {
             if has_ledger { with_db_context(CONTEXT, self.session.query(&query))? } else { Vec::new() };
         Ok(match rows.concat().pop().flatten().and_then(|number| number.parse().ok()) {
             Some(number) => Some(number).filter(|number| *number < batch.previous_number()),
-            None => (!self.has_rows()?).then_some(0),
+            None => {
+                if self.has_rows()? {
+                    None
+                } else {
+                    Some(0)
+                }
+            }
         })
     }
 }

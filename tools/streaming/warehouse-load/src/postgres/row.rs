@@ -106,7 +106,7 @@ impl RowEncoder {
     /// null.
     pub(crate) fn write_original(&self, line: &[u8], out: &mut Vec<u8>) {
         let start = out.len();
-        let row_text = std::str::from_utf8(line).ok().filter(|_| self.is_missing_required);
+        let row_text = if self.is_missing_required { std::str::from_utf8(line).ok() } else { None };
         if row_text.is_none_or(|row_text| escape(row_text, out).is_err()) {
             out.truncate(start);
             out.extend_from_slice(COPY_NULL);
@@ -130,7 +130,8 @@ impl RowEncoder {
     }
 
     fn collect_values<'a>(&mut self, line: &'a [u8], values: &mut [Value<'a>]) -> Result<(), RowError> {
-        let (mut index, mut unknown_field) = (0, None);
+        let mut index = 0;
+        let mut unknown_field = None;
         let parse_result = ndjson::for_each_field(line, |name, value| {
             let name = match name.as_plain_str() {
                 Some(name) => Cow::Borrowed(name),
@@ -208,11 +209,12 @@ impl RowEncoder {
             }
         }
         if self.is_merge {
-            self.ever_present
-                .iter_mut()
-                .zip(values)
-                .for_each(|(is_present, value)| *is_present |= !matches!(value, Value::Missing));
-            self.missing_columns.iter().for_each(|index| self.ever_missing[*index] = true);
+            for (is_present, value) in self.ever_present.iter_mut().zip(values) {
+                *is_present |= !matches!(value, Value::Missing);
+            }
+            for index in self.missing_columns.iter() {
+                self.ever_missing[*index] = true;
+            }
         }
         Ok(())
     }

@@ -41,7 +41,8 @@ impl Sample {
                 .map(|(column, digest)| (column.name.clone(), column.sql_type.clone(), digest))
                 .collect();
         }
-        let (versions, name) = (loader.qualified(&loader.versions_name()), quote_literal(&row_name(loader)));
+        let versions = loader.qualified(&loader.versions_name());
+        let name = quote_literal(&row_name(loader));
         let text = quote_literal(&serde_json::to_string(&sample).unwrap_or_default());
         query(loader, &format!("DELETE FROM {versions} WHERE key = {name}"))?;
         query(
@@ -98,7 +99,8 @@ impl Sample {
         condition: &str,
     ) -> cli::Result<Vec<Option<String>>> {
         let digest = |column: &&Column| {
-            let (name, key) = (quote_identifier(&column.name), self.key_list());
+            let name = quote_identifier(&column.name);
+            let key = self.key_list();
             format!("sum(pg_catalog.hashtextextended(ROW({key}, {name})::text COLLATE \"C\", 0))")
         };
         let digests = columns.iter().map(digest).collect::<Vec<_>>().join(", ");

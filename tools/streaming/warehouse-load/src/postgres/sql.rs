@@ -107,7 +107,10 @@ impl Statements {
         let add_clauses: Vec<_> = missing_columns
             .map(|(name, definition)| format!("ADD COLUMN IF NOT EXISTS {name} {definition}"))
             .collect();
-        (!add_clauses.is_empty()).then(|| format!("ALTER TABLE {} {}", self.ledger, add_clauses.join(", ")))
+        if add_clauses.is_empty() {
+            return None;
+        }
+        Some(format!("ALTER TABLE {} {}", self.ledger, add_clauses.join(", ")))
     }
 
     /// Selects a load from the ledger, which may not have the `version` column yet.
@@ -184,7 +187,8 @@ impl Statements {
     /// Returns 1 if a row that lacks a column shares its key with another staged row, and otherwise 0. `None`
     /// if no column is missing from only some rows.
     pub(crate) fn count_partial_duplicates(&self) -> Option<String> {
-        let ([_, missing, _], keys) = (self.extra_columns(), self.key_list());
+        let [_, missing, _] = self.extra_columns();
+        let keys = self.key_list();
         let query = || {
             format!(
                 "SELECT count(*) FROM (SELECT FROM {STAGING_TABLE} GROUP BY {keys} \
@@ -196,7 +200,8 @@ impl Statements {
 
     /// Fills each missing column of a staged row from the latest earlier row with the same key that has it.
     pub(crate) fn fill_from_earlier_rows(&self) -> Vec<String> {
-        let ([line, missing, _], keys) = (self.extra_columns(), self.key_list());
+        let [line, missing, _] = self.extra_columns();
+        let keys = self.key_list();
         let fill_column = |(name, number): (String, usize)| {
             format!(
                 "UPDATE {STAGING_TABLE} s SET {name} = e.{name}, {missing} = array_remove(s.{missing}, {number}::smallint) \
@@ -223,18 +228,20 @@ impl Statements {
             self.partly_missing_columns().map(|(name, _)| format!(", t.{name}")).collect();
         let keys: Vec<_> =
             self.key_columns.iter().map(|name| format!("t.{}", quote_identifier(name))).collect();
-        self.has_missing_columns().then(|| {
-            format!(
-                "UPDATE {STAGING_TABLE} s SET {}{missing} = NULL FROM (SELECT {}{} FROM {} t JOIN {STAGING_TABLE} l ON {} \
+        if !self.has_missing_columns() {
+            return None;
+        }
+
+        Some(format!(
+            "UPDATE {STAGING_TABLE} s SET {}{missing} = NULL FROM (SELECT {}{} FROM {} t JOIN {STAGING_TABLE} l ON {} \
                  WHERE l.{missing} IS NOT NULL FOR UPDATE OF t) t WHERE s.{missing} IS NOT NULL AND {}",
-                set.iter().map(|set| format!("{set}, ")).collect::<String>(),
-                keys.join(", "),
-                select_items.concat(),
-                self.target,
-                self.join_condition("t", "l"),
-                self.join_condition("s", "t")
-            )
-        })
+            set.iter().map(|set| format!("{set}, ")).collect::<String>(),
+            keys.join(", "),
+            select_items.concat(),
+            self.target,
+            self.join_condition("t", "l"),
+            self.join_condition("s", "t")
+        ))
     }
 
     /// Deletes the new staged rows that lack a `NOT NULL` column, and returns the line, column number and
@@ -248,12 +255,14 @@ impl Statements {
         });
         let column_numbers: Vec<_> = required_columns.map(|(index, _)| (index + 1).to_string()).collect();
         let column_numbers = column_numbers.join(", ");
-        (!column_numbers.is_empty()).then(|| {
-            format!(
-                "WITH short AS (DELETE FROM {STAGING_TABLE} WHERE {missing} && ARRAY[{column_numbers}]::smallint[] RETURNING *) \
+        if column_numbers.is_empty() {
+            return None;
+        }
+
+        Some(format!(
+            "WITH short AS (DELETE FROM {STAGING_TABLE} WHERE {missing} && ARRAY[{column_numbers}]::smallint[] RETURNING *) \
                  SELECT {line}, (SELECT min(n) FROM unnest({missing}) n WHERE n IN ({column_numbers})), {row} FROM short ORDER BY {line}"
-            )
-        })
+        ))
     }
 
     /// Whether any row lacks any column.
@@ -303,7 +312,8 @@ impl Statements {
     /// Deletes all staged rows but the last of each key. Each row is compared only with that last row,
     /// because a key may have many rows.
     pub(crate) fn delete_superseded(&self) -> String {
-        let (line, keys) = (quote_identifier(&self.line_column), self.key_list());
+        let line = quote_identifier(&self.line_column);
+        let keys = self.key_list();
         format!(
             "DELETE FROM {STAGING_TABLE} a USING (SELECT {keys}, max({line}) AS {line} FROM {STAGING_TABLE} GROUP BY {keys}) b \
              WHERE {} AND a.{line} < b.{line}",
@@ -341,7 +351,8 @@ impl Statements {
         };
         let column_list: Vec<_> =
             self.loaded_columns().map(|column| quote_identifier(&column.name)).collect();
-        let (column_list, keys) = (column_list.join(", "), self.key_list());
+        let column_list = column_list.join(", ");
+        let keys = self.key_list();
         // Up to version 15, a statement on a partitioned table cannot return `xmax`.
         let is_inserted = if self.is_partitioned { "true" } else { "t.xmax = 0" };
         format!(
@@ -362,7 +373,9 @@ impl Statements {
         let list = |item: &dyn Fn(&Column) -> Option<String>| {
             columns().filter_map(item).collect::<Vec<_>>().join(", ")
         };
-        let row = |alias| list(&|column| is_updated(column).then(|| comparable_expression(alias, column)));
+        let row = |alias| {
+            list(&|column| if is_updated(column) { Some(comparable_expression(alias, column)) } else { None })
+        };
         format!(
             "WITH o AS (DELETE FROM {0} t USING {STAGING_TABLE} s WHERE {1} AND ROW({2}) IS DISTINCT FROM ROW({3}) RETURNING t.*) \
              INSERT INTO {0} ({4}) OVERRIDING SYSTEM VALUE SELECT {5} FROM o JOIN {STAGING_TABLE} s ON {6} ORDER BY pg_catalog.random()",
@@ -386,16 +399,18 @@ impl Statements {
         let is_loaded = |name: &String| self.loaded_columns().any(|column| column.name == *name);
         let names = || source_key.iter().map(|name| quote_identifier(name));
         let differs = names().map(|name| format!("s.{name} <> t.{name}")).collect::<Vec<_>>().join(" OR ");
-        source_key.iter().all(is_loaded).then(|| {
-            format!(
-                "EXISTS (SELECT FROM {STAGING_TABLE} GROUP BY {} HAVING count(DISTINCT ROW({})) > 1) \
+        if !source_key.iter().all(is_loaded) {
+            return None;
+        }
+
+        Some(format!(
+            "EXISTS (SELECT FROM {STAGING_TABLE} GROUP BY {} HAVING count(DISTINCT ROW({})) > 1) \
                  OR EXISTS (SELECT FROM {STAGING_TABLE} s JOIN {} t ON {} WHERE {differs})",
-                self.key_list(),
-                names().collect::<Vec<_>>().join(", "),
-                self.target,
-                self.join_condition("s", "t")
-            )
-        })
+            self.key_list(),
+            names().collect::<Vec<_>>().join(", "),
+            self.target,
+            self.join_condition("s", "t")
+        ))
     }
 
     /// Returns the condition that the table has a key that is not staged. Without a key, rows are compared in `names`.

@@ -52,7 +52,10 @@ pub(super) fn find(column: &Column, value: Value, is_required: bool) -> Option<S
 pub(super) fn undecoded_text(value: Value) -> Option<Vec<u8>> {
     let Value::Object(json) = value else { return None };
     let object: serde_json::Map<_, _> = serde_json::from_str(json).ok()?;
-    let base64 = object.get("b64").filter(|_| object.len() == 1)?.as_str()?;
+    if object.len() != 1 {
+        return None;
+    }
+    let base64 = object.get("b64")?.as_str()?;
     data_encoding::BASE64.decode(base64.as_bytes()).ok()
 }
 

@@ -125,7 +125,8 @@ impl DataApiClient {
         context: &str,
         statement_id: &str,
     ) -> cli::Result<Vec<Vec<Option<String>>>> {
-        let (mut rows, mut body) = (Vec::new(), json!({"Id": statement_id}));
+        let mut rows = Vec::new();
+        let mut body = json!({"Id": statement_id});
         loop {
             let page: ResultPage = self.call(context, "GetStatementResult", &body)?;
             rows.extend(page.records.iter().map(|row| row.iter().map(field_text).collect()));
@@ -158,7 +159,8 @@ impl DataApiClient {
 
     /// Cancels a statement after a signal or timeout. Returns its outcome if it finished anyway.
     fn cancel(&self, context: &str, id: String) -> cli::Result<StatementOutcome> {
-        let (started_at, request) = (Instant::now(), json!({"Id": id}));
+        let started_at = Instant::now();
+        let request = json!({"Id": id});
         let _ = self.service.call("CancelStatement", &request);
         while started_at.elapsed() < CANCEL_TIMEOUT {
             std::thread::sleep(Duration::from_millis(100));
@@ -195,8 +197,10 @@ impl DataApiClient {
 /// Converts a result field, such as `{"longValue": 7}` or `{"isNull": true}`, to text.
 fn field_text(field: &Value) -> Option<String> {
     let (kind, value) = field.as_object()?.iter().next()?;
+    if kind == "isNull" {
+        return None;
+    }
     match value {
-        _ if kind == "isNull" => None,
         Value::String(text) => Some(text.clone()),
         other => Some(other.to_string()),
     }
@@ -234,7 +238,7 @@ impl StatementFailure {
 
     /// Converts the failure into a retryable or a permanent error.
     pub(crate) fn to_error(&self, context: &str) -> Error {
-        let message = self.message.strip_prefix("ERROR: ").unwrap_or(&self.message);
+        let message = self.message.trim_prefix("ERROR: ");
         if self.is_transient() {
             Error::unavailable(context, format!("locked: {message}"))
         } else {

@@ -83,7 +83,8 @@ impl<'a> ChangeDatabase<'a> {
     }
 
     pub(super) fn create_versions(&mut self) -> cli::Result<()> {
-        let (context, name) = ("creating the table of versions", self.layout.versions_name());
+        let context = "creating the table of versions";
+        let name = self.layout.versions_name();
         if !self.api.query(context, self.sql.select_table(&name))?.is_empty() {
             return Ok(());
         }
@@ -112,7 +113,8 @@ impl<'a> ChangeDatabase<'a> {
             let (_, count) = self.encoder.encode(first.iter().map(String::as_bytes)).context(context)?;
             suspects = if count < first.len() as u64 { first } else { second };
         }
-        let (mut key, mut column) = (String::new(), String::new());
+        let mut key = String::new();
+        let mut column = String::new();
         let _ = ndjson::for_each_field(suspects[0].as_bytes(), |name, value| {
             let index = name.decode().strip_prefix('c').and_then(|index| index.parse::<usize>().ok());
             let field = format!("{{{}:{}}}", name.quoted(), message::change::json_text(value));
@@ -154,7 +156,8 @@ impl<'a> ChangeDatabase<'a> {
         statements: &[Statement],
     ) -> Result<String, Failure> {
         let context = self.layout.context.clone();
-        let (mut all_statements, mut files) = (Vec::from_iter(lock), Vec::new());
+        let mut all_statements = Vec::from_iter(lock);
+        let mut files = Vec::new();
         if let Some(rows) = rows {
             let file = self.encode(rows)?;
             // The name depends on the content, so a run that repeats a killed one removes that one's files.

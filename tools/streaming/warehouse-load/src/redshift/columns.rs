@@ -31,7 +31,8 @@ pub(crate) struct ColumnMapping {
 /// Maps each lake column to a table column, or returns all mismatches. Keeps the order of the lake's files,
 /// because COPY matches Parquet columns by position.
 pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<ColumnMapping>, Vec<String>> {
-    let (mut mappings, mut errors) = (Vec::new(), Vec::new());
+    let mut mappings = Vec::new();
+    let mut errors = Vec::new();
     for column in schema.columns() {
         // By default, Redshift folds identifiers to lowercase.
         let exact_match = table.iter().find(|candidate| candidate.name == column.name);
@@ -44,7 +45,8 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
         if let Some(mapping) = map_column(column.data_type, target) {
             mappings.push(mapping);
         } else {
-            let (name, lake_type) = (&column.name, column.data_type);
+            let name = &column.name;
+            let lake_type = column.data_type;
             errors.push(format!(
                 "{name}: schema_changed: the column holds {}, the lake {lake_type}",
                 target.data_type
@@ -83,7 +85,8 @@ fn map_column(lake_type: ColumnType, target: &Column) -> Option<ColumnMapping> {
     let name = quote_identifier(&target.name);
     let is_number = matches!(lake_type, ColumnType::Int | ColumnType::Double | ColumnType::Decimal { .. });
     let staging_type = lake_sql_type(lake_type);
-    let (mut conversion, mut round_trip) = (None, None);
+    let mut conversion = None;
+    let mut round_trip = None;
     match (lake_type, &*target.data_type) {
         (ColumnType::Bool, "boolean")
         | (ColumnType::Text | ColumnType::Json, "character varying" | "character" | "text")

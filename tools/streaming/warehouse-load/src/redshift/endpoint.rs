@@ -35,9 +35,8 @@ impl Endpoint {
         role: Option<String>,
         version_field: Option<String>,
     ) -> Result<Self, String> {
-        let (scheme, after_scheme) =
-            url.strip_prefix("jdbc:").unwrap_or(url).split_once("://").ok_or(URL_SYNTAX)?;
-        let scheme = scheme.strip_suffix(":iam").unwrap_or(scheme);
+        let (scheme, after_scheme) = url.trim_prefix("jdbc:").split_once("://").ok_or(URL_SYNTAX)?;
+        let scheme = scheme.trim_suffix(":iam");
         let (location, query) = after_scheme
             .split_once('?')
             .map_or((after_scheme, None), |(location, query)| (location, Some(query)));
@@ -87,7 +86,9 @@ impl Endpoint {
         match &self.cluster {
             Cluster::Provisioned(name, user) => {
                 request_fields["ClusterIdentifier"] = json!(name);
-                if let Some(user) = user.as_ref().filter(|_| self.secret.is_none()) {
+                if self.secret.is_none()
+                    && let Some(user) = user.as_ref()
+                {
                     request_fields["DbUser"] = json!(user);
                 }
             }
@@ -104,7 +105,7 @@ impl Endpoint {
 /// name and region. The Data API does not use the port.
 fn split_host_name(text: &str) -> Option<(&str, &str, &str)> {
     let (host, _) = values::Address::split(text).ok()?;
-    let host = host.strip_suffix(".cn").unwrap_or(host).strip_suffix(".amazonaws.com")?;
+    let host = host.trim_suffix(".cn").strip_suffix(".amazonaws.com")?;
     let [name, _, region, service] = host.split('.').collect::<Vec<_>>()[..] else { return None };
     Some((service, name, region))
 }

@@ -347,11 +347,13 @@ impl Loader<'_> {
             };
             let sql = changes.plan();
             commits = &commits[loads.len()..];
-            for loads in loads.chunks(LOADS_PER_BATCH).filter(|_| should_apply) {
-                if let StatementOutcome::Failed(failure) =
-                    self.api.execute(&context, &self.sql.record_loads(loads))?
-                {
-                    return Err(failure.to_error(&context));
+            if should_apply {
+                for loads in loads.chunks(LOADS_PER_BATCH) {
+                    if let StatementOutcome::Failed(failure) =
+                        self.api.execute(&context, &self.sql.record_loads(loads))?
+                    {
+                        return Err(failure.to_error(&context));
+                    }
                 }
             }
             for load in loads {
@@ -464,8 +466,10 @@ impl Loader<'_> {
         let count =
             parse_row_count(&failure.message).map_or_else(|| "other".to_owned(), |count| count.to_string());
         let invalid_load = |reason: String| Err(Error::invalid(context, reason));
+        if failure.is_transient() {
+            return Err(failure.to_error(context));
+        }
         match step {
-            _ if failure.is_transient() => Err(failure.to_error(context)),
             Step::CopiedCount | Step::MergedCount => {
                 let description =
                     if step == Step::CopiedCount { "were copied" } else { "of its keys are in the table" };

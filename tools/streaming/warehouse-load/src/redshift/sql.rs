@@ -136,7 +136,8 @@ impl Statements {
 
     /// Selects a row if the schema has a table of this name.
     pub(crate) fn select_table(&self, name: &str) -> String {
-        let (schema, name) = (literal(&self.schema), literal(name));
+        let schema = literal(&self.schema);
+        let name = literal(name);
         format!("SELECT 1 FROM svv_columns WHERE table_schema = {schema} AND table_name = {name} LIMIT 1")
     }
 
@@ -147,7 +148,8 @@ impl Statements {
 
     /// Selects the kinds of rows that the table of versions has for the target table.
     pub(crate) fn select_version_actions(&self, versions: &str) -> String {
-        let (schema, versions) = (quote_identifier(&self.schema), quote_identifier(versions));
+        let schema = quote_identifier(&self.schema);
+        let versions = quote_identifier(versions);
         format!(
             "SELECT DISTINCT \"action\" FROM {schema}.{versions} WHERE \"target\" = {}",
             literal(&self.table_name())
@@ -156,8 +158,9 @@ impl Statements {
 
     /// Removes the table's loads from the ledger, unless another run has loaded rows meanwhile.
     pub(crate) fn forget_loads(&self) -> [String; 2] {
-        let (ledger, name, target) =
-            (self.quoted_ledger(), literal(&self.table_name()), self.quoted_target());
+        let ledger = self.quoted_ledger();
+        let name = literal(&self.table_name());
+        let target = self.quoted_target();
         let delete =
             format!("DELETE FROM {ledger} WHERE \"target\" = {name} AND NOT EXISTS (SELECT 1 FROM {target})");
         [format!("LOCK TABLE {ledger}"), delete]

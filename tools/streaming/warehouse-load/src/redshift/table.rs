@@ -12,7 +12,8 @@ pub(crate) fn describe(
     sql: &Statements,
     context: &str,
 ) -> cli::Result<(Vec<Column>, Vec<String>)> {
-    let (mut columns, mut ledger_columns) = (Vec::new(), Vec::new());
+    let mut columns = Vec::new();
+    let mut ledger_columns = Vec::new();
     for row in api.query(context, sql.select_columns())? {
         let text_at = |index: usize| row.get(index).cloned().flatten();
         if text_at(0).as_deref() == Some(&*sql.ledger) {

@@ -87,7 +87,7 @@ impl Shape {
     fn parse_at(sql_type: &str, depth: usize) -> Self {
         let base = base_type(sql_type);
         let (family, arguments) = base.split_once('(').unwrap_or((base, ")"));
-        let arguments = split_arguments(arguments.strip_suffix(')').unwrap_or(arguments));
+        let arguments = split_arguments(arguments.trim_suffix(')'));
 
         let mut shape = match family {
             "DateTime" => Self::leaf(Kind::Time, "DateTime('UTC')".to_owned()),

@@ -48,7 +48,13 @@ impl Names {
     pub(super) fn followed<'a>(&'a self, schema: &str, table: &'a str) -> Option<&'a str> {
         match self.aliases.iter().find(|alias| alias.schema == schema && alias.table == table) {
             Some(alias) => Some(&alias.name),
-            None => (self.logged(table) == [schema, table]).then_some(table),
+            None => {
+                if self.logged(table) == [schema, table] {
+                    Some(table)
+                } else {
+                    None
+                }
+            }
         }
     }
 }

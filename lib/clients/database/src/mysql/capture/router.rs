@@ -208,8 +208,8 @@ impl Router {
     fn add_columns(&mut self, name: &str, table: &mut Followed, log: &mut BinlogReader) -> Result<()> {
         let [schema, logged_name] = self.names.logged(name);
         let catalog = Definition::new(&table::query_columns(&mut log.connection, schema, logged_name)?);
-        let (stored, current) =
-            (table.bookmark.snapshot.definition.get_or_insert_default(), catalog.to_stored());
+        let stored = table.bookmark.snapshot.definition.get_or_insert_default();
+        let current = catalog.to_stored();
         if !current.starts_with(stored) {
             return Err(Error::invalid("a migration has changed it"));
         }
@@ -322,5 +322,7 @@ impl Router {
 }
 
 fn mark_all_stale(tables: &mut Tables, log: &BinlogReader, reason: &str) {
-    tables.values_mut().filter(|table| is_wanted_by(table, log)).for_each(|table| table.mark_stale(reason));
+    for table in tables.values_mut().filter(|table| is_wanted_by(table, log)) {
+        table.mark_stale(reason);
+    }
 }

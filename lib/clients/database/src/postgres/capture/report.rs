@@ -36,9 +36,11 @@ impl SlotLog {
         if !self.options.accept_gaps {
             followed.add_gaps(coverage.gaps);
         }
-        self.router.full_identity_hint = coverage
-            .can_log_full_rows
-            .then(|| format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", table.name));
+        self.router.full_identity_hint = if coverage.can_log_full_rows {
+            Some(format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", table.name))
+        } else {
+            None
+        };
         self.router.may_have_partitions = partitions.iter().any(|partition| !partition.is_leaf);
 
         let current =

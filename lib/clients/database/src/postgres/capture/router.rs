@@ -45,7 +45,9 @@ impl Router {
 
     /// Has the tables of these relations looked up again.
     pub(super) fn forget_relations(&mut self, relations: impl Iterator<Item = u32>) {
-        relations.for_each(|oid| _ = self.owners.remove(&oid));
+        for oid in relations {
+            _ = self.owners.remove(&oid);
+        }
     }
 
     /// Returns whether a relation was taken for one of no followed table, and has it looked up again.
@@ -136,7 +138,8 @@ impl Router {
     }
 
     fn new_decoder(&self, name: &str, table: &Followed, log: &SlotReader) -> Result<TableDecoder> {
-        let (catalog, oid) = (&log.catalog, table.bookmark.oid);
+        let catalog = &log.catalog;
+        let oid = table.bookmark.oid;
         let relations = catalog.in_transaction(|| {
             Relations::new(catalog, oid, table::query_columns(catalog, oid)?, &table.selection)
         })?;

@@ -151,8 +151,8 @@ impl SlotLog {
         if !self.owns_publication || self.holds(&is_member)? == should_publish {
             return Ok(());
         }
-        let (publication, verb) =
-            (quote_identifier(&self.log.names.publication), if should_publish { "ADD" } else { "DROP" });
+        let publication = quote_identifier(&self.log.names.publication);
+        let verb = if should_publish { "ADD" } else { "DROP" };
         match self
             .log
             .catalog
@@ -173,7 +173,8 @@ impl SlotLog {
         let query = || -> Result<Vec<String>> {
             Ok(self.log.catalog.query_rows(sql, &[&table.oid])?.iter().map(|row| row.get(0)).collect())
         };
-        let (writers, started_at) = (query()?, Instant::now());
+        let writers = query()?;
+        let started_at = Instant::now();
         while !writers.is_empty() && query()?.iter().any(|writer| writers.contains(writer)) {
             if started_at.elapsed() > self.writer_timeout {
                 self.writer_timeout = MAX_WRITER_TIMEOUT.min(self.writer_timeout * 2);

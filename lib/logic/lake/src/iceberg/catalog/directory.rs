@@ -26,7 +26,7 @@ impl Directory {
     }
 
     fn version_numbers(&self, location: &str) -> Result<Vec<u64>> {
-        let parse = |name: &String| name.strip_prefix('v')?.strip_suffix(".metadata.json")?.parse().ok();
+        let parse = |name: &String| name.strip_circumfix('v', ".metadata.json")?.parse().ok();
         let mut numbers: Vec<_> = self.metadata_names(location, "v")?.iter().filter_map(parse).collect();
         numbers.sort_unstable();
         Ok(numbers)
@@ -163,7 +163,8 @@ impl Backend for Directory {
     }
 
     fn repair(&self, version: &Version) -> Result<()> {
-        let (location, number) = (&version.metadata.location, number_of(version));
+        let location = &version.metadata.location;
+        let number = number_of(version);
         // A higher number is right if another writer has committed meanwhile.
         let is_current = match self.hinted_number(location)? {
             Some(hinted) if hinted > number => {

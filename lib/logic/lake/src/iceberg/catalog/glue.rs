@@ -85,7 +85,8 @@ fn table_input(name: &str, existing: &Value, metadata: &TableMetadata, metadata_
 
 impl Backend for Glue {
     fn list(&self) -> Result<Vec<String>> {
-        let (mut request, mut names) = (json!({"DatabaseName": self.database}), Vec::new());
+        let mut request = json!({"DatabaseName": self.database});
+        let mut names = Vec::new();
         while let Some(page) = self.call("GetTables", &request, NOT_FOUND)? {
             let tables = page["TableList"].as_array().into_iter().flatten().filter(|table| is_iceberg(table));
             names.extend(tables.filter_map(|table| table["Name"].as_str()).map(str::to_owned));

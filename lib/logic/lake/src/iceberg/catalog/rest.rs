@@ -78,7 +78,9 @@ impl Rest {
         for prefix in directories.filter(|uri| uri.starts_with("s3:")).chain(access.prefixes()) {
             let settings = access.settings_for(&prefix, &self.session.settings);
             let Some(credentials) = s3_credentials(&settings) else { continue };
-            let (session, path, uri) = (Arc::clone(&self.session), self.table_path(name), prefix.clone());
+            let session = Arc::clone(&self.session);
+            let path = self.table_path(name);
+            let uri = prefix.clone();
             let renew = move || {
                 let response = session.get_with(&path, &DELEGATION_HEADER);
                 let response =
@@ -110,7 +112,8 @@ fn parse_version(name: &str, mut response: Value) -> Result<Version> {
 
 impl Backend for Rest {
     fn list(&self) -> Result<Vec<String>> {
-        let (mut query, mut names) = (String::new(), Vec::new());
+        let mut query = String::new();
+        let mut names = Vec::new();
         while let Some(page) = self.session.get(&format!("{}{query}", self.tables_path()))? {
             let identifiers = page["identifiers"].as_array().into_iter().flatten();
             names.extend(identifiers.filter_map(|table| table["name"].as_str()).map(str::to_owned));
@@ -153,11 +156,13 @@ impl Backend for Rest {
         // Both requests can be repeated: the second one is a conflict.
         self.session.options.retry.clone().run(|| {
             // Some catalogs need the parents of a nested namespace. Whether they were created shows in the last level.
-            for depth in (1..=self.namespace.len()).filter(|_| !has_namespace) {
-                let request = json!({"namespace": self.namespace[..depth], "properties": {}});
-                let created = self.session.post("namespaces", &request, None);
-                if depth == self.namespace.len() {
-                    created?;
+            if !has_namespace {
+                for depth in 1..=self.namespace.len() {
+                    let request = json!({"namespace": self.namespace[..depth], "properties": {}});
+                    let created = self.session.post("namespaces", &request, None);
+                    if depth == self.namespace.len() {
+                        created?;
+                    }
                 }
             }
             self.session.post(&tables_path, &request, None).map(drop)

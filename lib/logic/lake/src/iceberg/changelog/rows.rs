@@ -23,7 +23,7 @@ pub struct RowValues {
 impl RowValues {
     /// Returns the JSON text of each value. `None` is SQL's null, and the text `null` is that of a JSON column.
     pub fn values(&self) -> impl Iterator<Item = Option<&[u8]>> {
-        self.ranges.iter().map(|range| (!range.is_empty()).then(|| &self.json[range.clone()]))
+        self.ranges.iter().map(|range| if range.is_empty() { None } else { Some(&self.json[range.clone()]) })
     }
 
     /// Returns `None` if a value is out of range.

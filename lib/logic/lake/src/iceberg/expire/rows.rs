@@ -58,7 +58,7 @@ impl Table {
         self.commit_snapshot(|table| {
             let transaction;
             (transaction, expired) = table.plan_expiry(cutoff_ms)?;
-            Ok((expired.files > 0).then_some(transaction))
+            Ok(if expired.files > 0 { Some(transaction) } else { None })
         })?;
         Ok(expired)
     }

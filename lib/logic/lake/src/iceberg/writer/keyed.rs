@@ -272,10 +272,12 @@ impl TableWriter {
         keys: &[Key],
         may_matter: impl Fn(&str) -> bool,
     ) -> Result<HashMap<Key, StoredKey>> {
-        let (fields, changes) = (self.key_fields(), &self.changes);
+        let fields = self.key_fields();
+        let changes = &self.changes;
         let is_stored = |key: &&Key| !changes.keys.contains_key(key) && !changes.is_reset;
         self.index.extend(&self.table, &fields, keys.iter().filter(is_stored))?;
-        let (mut found, mut absent) = (HashMap::new(), Vec::new());
+        let mut found = HashMap::new();
+        let mut absent = Vec::new();
         for key in keys {
             let stored = match (changes.keys.get(key), self.index.keys.get(key)) {
                 (Some(state), _) => {
@@ -327,7 +329,9 @@ impl TableWriter {
             ));
         }
         self.changes.keys.reserve(states.len());
-        states.into_iter().for_each(|(key, state)| self.changes.insert(key, state));
+        for (key, state) in states {
+            self.changes.insert(key, state);
+        }
         Ok(())
     }
 

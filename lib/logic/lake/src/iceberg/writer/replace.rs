@@ -17,7 +17,9 @@ impl TableWriter {
     /// Fails if the definition is invalid.
     pub fn replace(&mut self, definition: &TableDefinition) -> Result<()> {
         let mut schema = self.layout.schema.clone();
-        schema.fields.iter_mut().for_each(|field| field.required = false);
+        for field in schema.fields.iter_mut() {
+            field.required = false;
+        }
         for mut wanted in definition.initial_layout()?.0.fields {
             match schema.fields.iter_mut().find(|field| field.name == wanted.name) {
                 Some(field) if has_same_type(field, &wanted) => field.required = wanted.required,

@@ -39,14 +39,15 @@ impl Terraform<'_> {
                 }
                 "user_group_membership" | "group_membership" => {
                     for user in &users {
-                        groups.iter().for_each(|group| attachments.add_member(user, group, line));
+                        for group in &groups {
+                            attachments.add_member(user, group, line);
+                        }
                     }
                 }
                 _ if iam_type.ends_with("_policy") || iam_type.ends_with("policy_attachment") => {
-                    [roles, users, groups]
-                        .concat()
-                        .iter()
-                        .for_each(|name| attachments.attach(name, line, &policies));
+                    for name in &[roles, users, groups].concat() {
+                        attachments.attach(name, line, &policies);
+                    }
                 }
                 _ => {}
             }

@@ -79,7 +79,7 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
                 addon.name
             ));
         }
-        let files = (!addon.remove).then(|| stage_files(run, addon, &downloads)).transpose()?;
+        let files = if addon.remove { None } else { Some(stage_files(run, addon, &downloads)?) };
         if images::has_own_registries(run.platform()) && (run.is_plan() || !run.is_running()) {
             look_up_images(run, addon, files.as_deref().unwrap_or_default())?;
         }
@@ -131,7 +131,9 @@ fn check_all(run: &mut Run, addons: &[StagedAddon]) -> Outcome {
 /// Installs or removes the add-ons in turn. The seed first gets all files, since an object may move between them.
 pub(super) fn converge_all(run: &mut Run, seed: &Hosts, addons: &[StagedAddon], verb: Verb) -> Outcome {
     if run.has_cluster() {
-        addons.iter().try_for_each(|addon| addon.provide(run, seed))?;
+        for addon in addons {
+            addon.provide(run, seed)?;
+        }
     }
     addons.iter().try_for_each(|addon| addon.converge_beside(run, seed, addons, verb))
 }
@@ -241,7 +243,8 @@ fn sorted(mut value: Value) -> Value {
 
 /// Returns the manifest or the packaged chart, or else why it is not the add-on that the document names.
 fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u8>, String>> {
-    let (name, mut file) = (&addon.name, path.to_owned());
+    let name = &addon.name;
+    let mut file = path.to_owned();
     if Path::new(path).is_dir() {
         let dir = run.work.create_dir(&format!("charts/{name}"))?;
         let status = run.try_local(&["helm", "package", "--destination", &dir, "--", path])?.status;
@@ -253,7 +256,9 @@ fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u
         Ok(content) => content,
         Err(error) => return Ok(Err(format!("add-on {name} is not available: {file}: {error}"))),
     };
-    if let Some(version) = addon.version.as_ref().filter(|_| addon.chart.is_some()) {
+    if addon.chart.is_some()
+        && let Some(version) = &addon.version
+    {
         let metadata = run.try_local(&["helm", "show", "chart", &file])?.text;
         let found = &yaml::parse(&metadata).map_or_default(|tree| tree.value.to_json())["version"];
         let found = found.as_str().map_or_else(|| found.to_string(), str::to_owned);

@@ -196,7 +196,9 @@ impl Applied {
         }
 
         if run.is_running() && self.is_recorded() {
-            self.changes.iter().for_each(|change| self.check(run, change));
+            for change in &self.changes {
+                self.check(run, change);
+            }
         }
     }
 
@@ -252,7 +254,9 @@ impl Applied {
         let complete = |record: &mut AppliedDocument| {
             record.is_finished = true;
             record.is_confirmed |= has_all_hosts && has_all_parts;
-            record.changes.iter_mut().for_each(|change| change.is_pending &= !is_applied(change));
+            for change in &mut record.changes {
+                change.is_pending &= !is_applied(change);
+            }
         };
         let mut completed = self.record.clone();
         if let Some((record, text)) = completed.as_mut().zip(self.text.clone()) {
@@ -269,7 +273,10 @@ impl Applied {
 
     fn write(&mut self, run: &mut Run, edit: impl FnOnce(&mut AppliedDocument)) -> Outcome {
         let planes = self.holders(run);
-        let Some(text) = self.text.clone().filter(|_| !run.is_plan() && !planes.is_empty()) else {
+        if run.is_plan() || planes.is_empty() {
+            return Ok(());
+        }
+        let Some(text) = self.text.clone() else {
             return Ok(());
         };
         let mut record = self.record.clone().unwrap_or_default();
@@ -286,7 +293,8 @@ impl Applied {
             }));
             record.changes.drain(..record.changes.len().saturating_sub(MAX_CHANGES));
             self.started_at = Some(time.clone());
-            let (select, parts) = (run.options.select.clone(), self.parts.clone());
+            let select = run.options.select.clone();
+            let parts = self.parts.clone();
             record = AppliedDocument {
                 document: text,
                 held_defaults: Some(held_keys(run)),

@@ -113,7 +113,8 @@ pub(super) fn compare_versions(run: &mut Run, up: &mut Up) -> Outcome<Vec<Hosted
         return Ok(Vec::new());
     }
     let reply = read_versions(run, up)?;
-    let (mut findings, changes) = (reply.findings()?, reply.changes()?);
+    let mut findings = reply.findings()?;
+    let changes = reply.changes()?;
     findings.retain(|finding| finding.status != Status::Pass);
     if up.sources.calico.path().is_none() {
         for mut finding in findings.extract_if(.., |finding| finding.check == "manifest") {
@@ -154,7 +155,10 @@ fn check_dead_nodes(run: &mut Run, calico: &Calico) {
 
 /// Calico keeps its pools. A manifest with another encapsulation would turn off the backend that they need.
 pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
-    let Some(manifest) = up.sources.calico_manifest.as_ref().filter(|_| run.is_running()) else {
+    if !run.is_running() {
+        return Ok(());
+    }
+    let Some(manifest) = up.sources.calico_manifest.as_ref() else {
         return Ok(());
     };
     let list = Remote::kubectl(&["get", "ippools.crd.projectcalico.org", "-o", "json"]);
@@ -188,10 +192,12 @@ pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
 
 /// An operator replaces the daemon set only after its own rollout, so the pods are watched before the daemon set.
 pub(super) fn await_rollout(run: &mut Run, up: &mut Up) -> Outcome {
-    let (mut advanced_at, mut previous) = (run.system.now(), up.calico.workloads.clone());
+    let mut advanced_at = run.system.now();
+    let mut previous = up.calico.workloads.clone();
     while read_versions(run, up)?.status != 0 || up.calico.daemon_sets().next().is_none() {
         if up.calico.workloads.is_some() && up.calico.workloads != previous {
-            (advanced_at, previous) = (run.system.now(), up.calico.workloads.clone());
+            advanced_at = run.system.now();
+            previous = up.calico.workloads.clone();
         } else if run.system.now() >= advanced_at + STALL_TIMEOUT {
             return run.refuse(
                 3,

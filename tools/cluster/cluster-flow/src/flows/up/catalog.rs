@@ -42,8 +42,10 @@ fn unusable_ca(ca: &Bundle, key: &PrivateKey) -> Option<(&'static str, &'static 
     if key.public_key().is_ok_and(|public_key| public_key != certificate.public_key) {
         return Some(("ca_key does not belong to its ca_file", "give the key that was created with it"));
     }
-    key.is_pkcs8_without_rsa()
-        .then_some(("in PKCS #8, its operator reads only RSA keys", "convert ca_key with `openssl ec`"))
+    if !key.is_pkcs8_without_rsa() {
+        return None;
+    }
+    Some(("in PKCS #8, its operator reads only RSA keys", "convert ca_key with `openssl ec`"))
 }
 
 pub(crate) struct Renderer<'a> {
@@ -54,25 +56,28 @@ pub(crate) struct Renderer<'a> {
 impl Renderer<'_> {
     /// Returns a chart's values: the document's, over those that follow from the platform.
     pub(crate) fn values(&self) -> cli::Result<Value> {
-        let mut values = match self.addon.name.as_str() {
-            _ if !self.addon.is_built_in => json!({}),
-            "traefik" => self.traefik(),
-            "argocd" => self.argocd()?,
-            "local-path" => {
-                let image = self.platform.busybox_image();
-                let (repository, tag) = image.rsplit_once(':').unwrap_or_default();
-                // The kubelet refuses a `local` volume whose directory is missing, but creates that of a `hostPath`.
-                json!({"storageClass": {"defaultClass": true, "defaultVolumeType": "local"},
+        let mut values = if self.addon.is_built_in {
+            match self.addon.name.as_str() {
+                "traefik" => self.traefik(),
+                "argocd" => self.argocd()?,
+                "local-path" => {
+                    let image = self.platform.busybox_image();
+                    let (repository, tag) = image.rsplit_once(':').unwrap_or_default();
+                    // The kubelet refuses a `local` volume whose directory is missing, but creates that of a `hostPath`.
+                    json!({"storageClass": {"defaultClass": true, "defaultVolumeType": "local"},
                     "helperImage": {"repository": repository, "tag": tag}})
+                }
+                "cert-manager" => issuer::chart_values(),
+                "metallb" => self.metallb(),
+                "metrics-server" => self.metrics_server(),
+                "strimzi" => self.strimzi(),
+                "eck-operator" if self.is_restricted() => {
+                    json!({"podSecurityContext": {"seccompProfile": {"type": "RuntimeDefault"}}})
+                }
+                _ => json!({}),
             }
-            "cert-manager" => issuer::chart_values(),
-            "metallb" => self.metallb(),
-            "metrics-server" => self.metrics_server(),
-            "strimzi" => self.strimzi(),
-            "eck-operator" if self.is_restricted() => {
-                json!({"podSecurityContext": {"seccompProfile": {"type": "RuntimeDefault"}}})
-            }
-            _ => json!({}),
+        } else {
+            json!({})
         };
         merge(&mut values, json!(self.addon.values));
         let mut secret_values = json!(self.addon.secret_values);
@@ -84,8 +89,9 @@ impl Renderer<'_> {
                 check_danger(self.platform, &name, format!("add-on traefik: {}", gap.reason), gap.hint)?;
             }
         }
-        if let Some(tls) =
-            self.platform.tls.as_ref().filter(|_| self.addon.is_built_in && self.addon.name == "traefik")
+        if self.addon.is_built_in
+            && self.addon.name == "traefik"
+            && let Some(tls) = &self.platform.tls
         {
             Identity::read(self.platform, tls)?.add_to_traefik(&mut values)?;
         }
@@ -173,7 +179,9 @@ impl Renderer<'_> {
                 values["configs"]["repositories"]["charts"] =
                     json!({"url": url, "username": user, "password": secret});
             }
-            if let Some((host, _)) = host_and_port(url).filter(|_| !ca.is_empty()) {
+            if let Some((host, _)) = host_and_port(url)
+                && !ca.is_empty()
+            {
                 values["configs"]["tls"]["certificates"][host] = ca.into();
             }
         }
@@ -250,7 +258,8 @@ impl Renderer<'_> {
 
     /// The operator signs with the site's CA, since it would replace its own every year, unknown to the shippers.
     fn elastic(&self) -> cli::Result<Vec<Value>> {
-        let (endpoints, login) = (&self.platform.endpoints, self.login("elasticsearch"));
+        let endpoints = &self.platform.endpoints;
+        let login = self.login("elasticsearch");
         let [password, _] = read_login_files(&login)?;
         let ca = read_ca(login.ca_file.as_deref().unwrap_or_default())?;
         let key = read_private_key(self.addon.value("ca_key").as_str().unwrap_or_default(), "ca_key")?;
@@ -316,7 +325,8 @@ impl Renderer<'_> {
         let Some((login, tls)) = self.platform.logins.get("kafka").zip(self.platform.tls.as_ref()) else {
             return Ok(objects);
         };
-        let (identity, [password, _]) = (Identity::read(self.platform, tls)?, read_login_files(login)?);
+        let identity = Identity::read(self.platform, tls)?;
+        let [password, _] = read_login_files(login)?;
         let mut servers = self.platform.endpoints.kafka.iter().filter_map(|server| host_and_port(server));
         if let Some((host, _)) = servers.find(|(host, _)| !identity.is_valid_for(host)) {
             return Err(cli::Error::invalid(
@@ -360,7 +370,8 @@ impl Renderer<'_> {
             listeners.push(json!({"name": "external", "port": 9094, "type": "nodeport", "tls": false, "configuration": {
                 "bootstrap": {"nodePort": bootstrap.node_port}, "brokers": (0..replicas).filter_map(broker).collect::<Vec<_>>()}}));
         }
-        let (copies, in_sync) = (replicas.min(3), if replicas < 3 { 1 } else { 2 });
+        let copies = replicas.min(3);
+        let in_sync = if replicas < 3 { 1 } else { 2 };
         let mut kafka = json!({"listeners": listeners, "config": {"default.replication.factor": copies,
             "offsets.topic.replication.factor": copies, "transaction.state.log.replication.factor": copies,
             "min.insync.replicas": in_sync, "transaction.state.log.min.isr": in_sync}});
@@ -441,9 +452,9 @@ pub(crate) fn secret(name: &str, entries: &[(&str, &str)]) -> Value {
 pub(super) fn merge(base: &mut Value, overrides: Value) {
     match (base, overrides) {
         (Value::Object(base), Value::Object(overrides)) => {
-            overrides
-                .into_iter()
-                .for_each(|(key, value)| merge(base.entry(key).or_insert(Value::Null), value));
+            for (key, value) in overrides {
+                merge(base.entry(key).or_insert(Value::Null), value);
+            }
         }
         (base, value) => *base = value,
     }
@@ -499,7 +510,8 @@ mod tests {
 
     #[test]
     fn names_a_ca_that_the_operator_refuses() {
-        let (issued, other) = (self_signed(), self_signed());
+        let issued = self_signed();
+        let other = self_signed();
         let reason = |certificates: &str, key: &rcgen::KeyPair| {
             let key = PrivateKey::parse(&key.serialize_der()).unwrap();
             unusable_ca(&Bundle::parse(certificates.as_bytes()).unwrap(), &key).unwrap().0
@@ -515,7 +527,8 @@ mod tests {
 
     #[test]
     fn elasticsearch_has_the_endpoints_name_and_port() {
-        let (directory, ca) = (tempfile::tempdir().unwrap(), self_signed());
+        let directory = tempfile::tempdir().unwrap();
+        let ca = self_signed();
         std::fs::write(directory.path().join("ca.pem"), ca.cert.pem() + &ca.signing_key.serialize_pem())
             .unwrap();
         std::fs::write(directory.path().join("password"), "secret").unwrap();

@@ -118,7 +118,10 @@ fn add_traefik_values(values: &mut Value) -> Option<Gap> {
 fn watch_through_balancers(values: &mut Value, platform: &Platform) -> Option<Gap> {
     let network = &platform.network;
     let vip = network.vips.iter().find(|vip| vip.is_ipv4() == network.service_cidr.is_some());
-    let vip = vip.filter(|_| platform.has_balancers())?;
+    if !platform.has_balancers() {
+        return None;
+    }
+    let vip = vip?;
     let affects_connection = |name: &str| {
         ["KUBERNETES_SERVICE_", "HTTP2_", "HTTPS_PROXY"]
             .iter()
@@ -147,7 +150,11 @@ fn watch_through_balancers(values: &mut Value, platform: &Platform) -> Option<Ga
 /// Traefik's /ping succeeds before it has read any Ingress. On a booting node, where kube-proxy may start later, it
 /// would answer 404 for half a minute. So the probe reaches /ping through an Ingress.
 fn add_readiness_route(values: &mut Value) -> Option<Gap> {
-    let argument = has_argument(values, "--providers.kubernetesingress.").then_some("/additionalArguments");
+    let argument = if has_argument(values, "--providers.kubernetesingress.") {
+        Some("/additionalArguments")
+    } else {
+        None
+    };
     if let Some(key) = READINESS_CONFLICTS.into_iter().find(|key| values.pointer(key).is_some()).or(argument)
     {
         let key = key[1..].replace('/', ".");

@@ -35,15 +35,16 @@ pub(super) fn of_manifest(text: &str) -> BTreeSet<String> {
         images.extend(solver.map(str::to_owned));
 
         let members = value.as_object().into_iter().flat_map(serde_json::Map::values);
-        members.chain(value.as_array().into_iter().flatten()).for_each(|child| collect(child, images));
+        for child in members.chain(value.as_array().into_iter().flatten()) {
+            collect(child, images);
+        }
     }
     let mut images = BTreeSet::new();
     // With its definitions, a whole manifest can exceed the parser's limit.
     for part in text.split("\n---").filter(|part| part.contains("ontainers")) {
-        yaml::parse_all(part)
-            .iter()
-            .flatten()
-            .for_each(|document| collect(&document.value.to_json(), &mut images));
+        for document in yaml::parse_all(part).iter().flatten() {
+            collect(&document.value.to_json(), &mut images);
+        }
     }
     images
 }
@@ -142,10 +143,11 @@ fn login_of(platform: &Platform, server: &str) -> (&'static str, Login) {
         return ("cluster.registries", login.clone());
     }
     let registries = &platform.endpoints.registries;
-    let login = platform.logins.get("registry").filter(|_| registries.iter().any(|known| known == server));
+    let login =
+        if registries.iter().any(|known| known == server) { platform.logins.get("registry") } else { None };
     let login = login.cloned().unwrap_or_default();
     // Among several registries, the owner of the password is unknown.
-    ("logins.registry", Login { user: login.user.filter(|_| registries.len() == 1), ..login })
+    ("logins.registry", Login { user: if registries.len() == 1 { login.user } else { None }, ..login })
 }
 
 #[cfg(test)]

@@ -92,7 +92,8 @@ fn endpoint_address(host: &Host) -> Option<IpAddr> {
 
 /// No virtual address may go while a node uses it.
 fn check_endpoints(run: &mut Run, up: &Up) {
-    let (platform, hosts) = (run.platform().clone(), run.hosts());
+    let platform = run.platform().clone();
+    let hosts = run.hosts();
     let balancers = hosts.balancers();
     let is_dropped = |address: IpAddr| {
         let was_virtual = up.applied.platform.as_ref().map_or_else(
@@ -137,7 +138,8 @@ fn check_endpoints(run: &mut Run, up: &Up) {
 /// record, any key may have changed. Returns the differences of all nodes.
 fn compare_other_nodes(run: &mut Run, up: &mut Up) -> Outcome<Vec<HostFinding>> {
     let impossible = || up.applied.changes.iter().filter(|change| change.class == ChangeClass::Impossible);
-    let (hosts, seed) = (run.hosts().joined(), run.seed());
+    let hosts = run.hosts().joined();
+    let seed = run.seed();
     let needs_seed = !up.applied.is_confirmed() || impossible().next().is_some();
     let names =
         impossible().filter_map(|change| change.item_of("hosts")).chain(seed.names().filter(|_| needs_seed));
@@ -190,9 +192,9 @@ fn is_confirmed(run: &mut Run, change: &KeyChange, differences: &[HostFinding]) 
         return Ok(sizes().any(|size| *size == change.before) && sizes().all(|size| *size != change.after));
     }
     // Its keepalived would go on, and claim the virtual address when the others no longer talk to it.
-    if let Some(name) = change
-        .item_of("hosts")
-        .filter(|_| has_balancer_role(&change.before) && !has_balancer_role(&change.after))
+    if let Some(name) = change.item_of("hosts")
+        && has_balancer_role(&change.before)
+        && !has_balancer_role(&change.after)
         && run.hosts().names().any(|host| host == name)
         && run
             .try_output(
@@ -234,11 +236,9 @@ fn changed_servers(run: &mut Run, up: &Up) -> Outcome<Vec<KeyChange>> {
             continue;
         };
         let values = running_values(run, &resolved)?;
-        running
-            .addons
-            .iter_mut()
-            .filter(|addon| addon.name == name)
-            .for_each(|addon| addon.values.extend(values.clone()));
+        for addon in running.addons.iter_mut().filter(|addon| addon.name == name) {
+            addon.values.extend(values.clone());
+        }
     }
     let mut changes = platform::changes(&running, run.platform());
     operators::check_growth(run, &changes)?;

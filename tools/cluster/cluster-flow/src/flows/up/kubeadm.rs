@@ -90,7 +90,8 @@ pub(super) fn is_finding_count(message: &str) -> bool {
 
 /// Hides the messages of a plan that only ask for what earlier parts of the run would do.
 pub(super) fn hiding_planned_steps(command: Remote, up: &Up) -> Remote {
-    let (gets_packages, gets_runtime) = (up.selects(&Packages), up.selects(&Runtime));
+    let gets_packages = up.selects(&Packages);
+    let gets_runtime = up.selects(&Runtime);
     command.hiding_messages(move |message| {
         let names_step =
             ["`repo-setup apply`", "`runtime-config apply`"].iter().any(|step| message.contains(step));

@@ -44,7 +44,8 @@ pub(super) fn prepare(
 }
 
 fn await_certificates(run: &mut Run) -> Outcome {
-    let (mut nodes, deadline) = (run.hosts().joined(), run.system.now() + APPROVAL_TIMEOUT);
+    let mut nodes = run.hosts().joined();
+    let deadline = run.system.now() + APPROVAL_TIMEOUT;
     loop {
         let results = run.fan_out(&nodes, &Remote::system("test").args(["-s", CERTIFICATE]))?.results()?;
         let ready = results.iter().filter(|result| result.error.is_none()).map(|result| result.host.as_str());

@@ -42,7 +42,7 @@ struct Facts(String);
 impl Facts {
     fn get(&self, name: &str) -> Option<&str> {
         let value = self.0.lines().find_map(|line| line.strip_prefix(name))?.trim_matches([' ', '\t', ':']);
-        (!value.is_empty()).then_some(value)
+        if value.is_empty() { None } else { Some(value) }
     }
 
     fn number(&self, name: &str) -> Option<u64> {

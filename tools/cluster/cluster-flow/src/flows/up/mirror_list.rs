@@ -134,8 +134,11 @@ pub(super) fn print(run: &mut Run) -> Outcome {
             ),
         }
     }
-    let traffic = (!platform.cluster.skip_checks.iter().any(|check| check == "traffic"))
-        .then(|| platform.busybox_image());
+    let traffic = if platform.cluster.skip_checks.iter().any(|check| check == "traffic") {
+        None
+    } else {
+        Some(platform.busybox_image())
+    };
     let updater = platform.image_updates.as_ref().map(|updates| &*updates.image);
     for (reference, key) in [
         (traffic.as_deref(), "cluster.skip_checks"),

@@ -83,7 +83,8 @@ pub(super) fn check_networks(run: &mut Run) -> Outcome {
 
 /// Returns whether the hosts have the commands of the selected parts, or can run the local ones.
 pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> Outcome<bool> {
-    let (hosts, dir) = (run.selected(), run.commands_dir());
+    let hosts = run.selected();
+    let dir = run.commands_dir();
     let check = if run.options.commands.is_some() {
         let mut commands = commands_of(run, parts);
         if up.selects(&Repositories) && !up.sources.repository_args(Nodes::New).is_empty() {
@@ -117,7 +118,8 @@ pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> 
 /// A new cluster needs its first control plane and a balancer. No control plane may be unaccounted for, since it could
 /// hold the cluster already.
 pub(super) fn check_new_cluster(run: &mut Run, selection: &Selection) {
-    let (seed, balancers) = (run.seed(), run.hosts().balancers());
+    let seed = run.seed();
+    let balancers = run.hosts().balancers();
     let changes =
         |part: &dyn ListedPart<Up>, hosts: &Hosts| selection.has(part) && !hosts.selected().is_empty();
     let starts_cluster = changes(&Init, &seed)

@@ -97,8 +97,9 @@ pub(super) fn run_on_server(run: &mut Run, server: &str, command: &[impl AsRef<s
 
 /// Reads the secrets and files that a section's agents need. A missing one is a local problem.
 pub(super) fn stage_agent_files(run: &mut Run, section: &str) -> Outcome<Vec<HostFile>> {
-    let (dir, snapshot, document) =
-        (run.work.create_dir(section)?, run.work.snapshot(), run.document.path.clone());
+    let dir = run.work.create_dir(section)?;
+    let snapshot = run.work.snapshot();
+    let document = run.document.path.clone();
     let reply = run.try_local(&[
         "node-agents",
         "stage",

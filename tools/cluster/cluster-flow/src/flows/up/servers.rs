@@ -71,9 +71,23 @@ pub(super) fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> O
     // failure, and passes over a mirror that lacks the image in silence.
     let has_mirror = command.iter().any(|word| word.starts_with("--registry-mirror"));
     let mirror_code = match reply.messages.lines().find(|line| line.contains("skipping the mirror")) {
-        Some(warning) => warning.contains("answered 401").then_some("auth"),
-        None => (has_mirror && record["error"] == "remote").then_some("not_found"),
+        Some(warning) => {
+            if warning.contains("answered 401") {
+                Some("auth")
+            } else {
+                None
+            }
+        }
+        None => {
+            if has_mirror && record["error"] == "remote" {
+                Some("not_found")
+            } else {
+                None
+            }
+        }
     };
-    Ok((reply.status != 0)
-        .then(|| code.or(mirror_code).or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
+    if reply.status == 0 {
+        return Ok(None);
+    }
+    Ok(Some(code.or(mirror_code).or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
 }

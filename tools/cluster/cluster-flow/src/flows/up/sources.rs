@@ -109,7 +109,8 @@ impl Source {
 
     fn request_if(&mut self, is_needed: bool) {
         if is_needed && matches!(self.state, State::Unused) {
-            (self.state, self.is_on_demand) = (State::Wanted, true);
+            self.state = State::Wanted;
+            self.is_on_demand = true;
         }
     }
 }
@@ -117,7 +118,8 @@ impl Source {
 impl Sources {
     pub(super) fn new(run: &mut Run, selection: &Selection, args: SourceArgs) -> Self {
         let runs = |part: &dyn ListedPart<Up>| selection.has(part) || selection.has(&Upgrade);
-        let (packages, cni) = (&run.platform().packages, run.platform().cluster.cni.as_ref());
+        let packages = &run.platform().packages;
+        let cni = run.platform().cluster.cni.as_ref();
         let wants_kubernetes = packages.kubernetes.is_some() && runs(&Repositories);
         let wants_docker = (packages.docker.is_some() || args.docker_mirror.is_some())
             && (runs(&Repositories) || runs(&Packages));

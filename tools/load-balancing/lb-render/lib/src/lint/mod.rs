@@ -87,7 +87,8 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
         let file = files.iter().find(|file| Some(&file.name) == finding.file.as_ref());
         if let (Some(file), Some(line)) = (file, finding.line) {
             let (name, line) = file.origin(line);
-            (finding.file, finding.line) = (Some(name.to_owned()), Some(line));
+            finding.file = Some(name.to_owned());
+            finding.line = Some(line);
         }
     }
     Ok(findings)
@@ -212,7 +213,8 @@ struct Report<'a> {
 impl Report<'_> {
     /// Adds a finding for a rule that is violated on `line`, or by the whole file if `line` is `None`.
     fn add_finding(&mut self, rule: &Rule, line: Option<u32>, current: impl Into<String>) {
-        let non_empty = |non_empty: &str| (!non_empty.is_empty()).then(|| non_empty.to_owned());
+        let non_empty =
+            |non_empty: &str| if non_empty.is_empty() { None } else { Some(non_empty.to_owned()) };
         self.findings.push(Finding {
             tool: self.tool.into(),
             target: self.file.into(),

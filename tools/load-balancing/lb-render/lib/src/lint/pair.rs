@@ -146,7 +146,8 @@ pub(super) type RouterMember<'a> = (&'a SourceFile, Instance<'a>);
 /// Returns whether two instances are meant to form one virtual router. They are if they share an address, or
 /// if they share a router ID and receive each other's adverts, which catches a mistyped address.
 fn form_one_router(first: &Instance, second: &Instance) -> bool {
-    let (first_addresses, second_addresses) = (first.addresses(), second.addresses());
+    let first_addresses = first.addresses();
+    let second_addresses = second.addresses();
     let shares_address = first_addresses
         .iter()
         .any(|(_, address)| second_addresses.iter().any(|(_, candidate)| candidate == address));
@@ -302,7 +303,8 @@ fn lint_differences(instance: &Instance, (first_file, first_instance): &RouterMe
             format!("{:?}, but {:?} in {}", instance.version, first_instance.version, first_file.name);
         report_at(&VRRP_VERSION_MISMATCH, instance, "version", current_setting, report);
     }
-    let (addresses, first_addresses) = (instance.address_set(), first_instance.address_set());
+    let addresses = instance.address_set();
+    let first_addresses = first_instance.address_set();
     if addresses != first_addresses {
         let current_setting = format!("{addresses:?}, but {first_addresses:?} in {}", first_file.name);
         report_at(&VIRTUAL_ADDRESS_MISMATCH, instance, "virtual_ipaddress", current_setting, report);

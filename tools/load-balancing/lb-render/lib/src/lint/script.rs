@@ -116,7 +116,10 @@ pub(super) fn interpreter_problem(text: &str) -> Option<&'static str> {
     if !interpreter.trim_start().starts_with('/') {
         return Some("#! is not followed by an absolute path");
     }
-    interpreter.ends_with('\r').then_some("its #! line ends with a carriage return")
+    if !interpreter.ends_with('\r') {
+        return None;
+    }
+    Some("its #! line ends with a carriage return")
 }
 
 pub(super) fn lint(file: &SourceFile, files: &ParsedFiles, report: &mut Report) {
@@ -127,7 +130,9 @@ pub(super) fn lint(file: &SourceFile, files: &ParsedFiles, report: &mut Report) 
     // A file that a shell reads needs no interpreter of its own.
     let is_read_by_shell = commands.iter().flatten().any(|argument| argument.contains(name))
         || files.scripts.iter().any(|other| other.name != file.name && other.text.contains(name));
-    if let Some(problem) = interpreter_problem(&file.text).filter(|_| is_executed || !is_read_by_shell) {
+    if let Some(problem) = interpreter_problem(&file.text)
+        && (is_executed || !is_read_by_shell)
+    {
         report.add_finding(&NO_INTERPRETER, Some(1), problem);
     }
     let mut lines = (1..).zip(file.text.lines().map(str::trim));

@@ -12,8 +12,9 @@ pub(super) fn haproxy_request<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<En
     let (stamp, rest) = scan::leading(rest.strip_prefix('[')?)?;
     let (address, port) = client.rsplit_once(':').filter(|(_, port)| is_digits(port))?;
     let mut words = rest.strip_prefix("] ")?.split(' ');
-    let (frontend, (backend, server), timers) =
-        (words.next()?, words.next()?.split_once('/')?, words.next()?);
+    let frontend = words.next()?;
+    let (backend, server) = words.next()?.split_once('/')?;
+    let timers = words.next()?;
     let (status, bytes, state) = match timers.split('/').count() {
         5 => (words.next()?, words.next()?, words.nth(2)?),
         3 => ("", words.next()?, words.next()?),
@@ -50,8 +51,12 @@ pub(super) fn level(message: &str) -> Option<Level> {
             Some(if has(") succeeded") { Level::Notice } else { Level::Error })
         }
         word if word.starts_with('(') || word.starts_with("VRRP_Instance(") => {
-            let state = message.strip_suffix(" (init)").unwrap_or(message).strip_suffix(" STATE")?;
-            has(" Entering ").then(|| if state.ends_with("FAULT") { Level::Error } else { Level::Notice })
+            let state = message.trim_suffix(" (init)").strip_suffix(" STATE")?;
+            if has(" Entering ") {
+                Some(if state.ends_with("FAULT") { Level::Error } else { Level::Notice })
+            } else {
+                None
+            }
         }
         _ => None,
     }

@@ -16,11 +16,12 @@ const MAX_POSTGRESQL_PREFIX_BYTES: usize = 160;
 pub(super) fn klog<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     let letter = *line.as_bytes().first().filter(|letter| matches!(letter, b'I' | b'W' | b'E' | b'F'))?;
     let (stamp, rest) = scan::klog(&line[1..])?;
-    let (time, level) = (LineTime::Given(stamp), Level::from_letter(letter));
+    let time = LineTime::Given(stamp);
+    let level = Level::from_letter(letter);
     let fields = split_at_byte(rest.trim_start(), b' ').and_then(|(thread, rest)| {
         let (origin, message) = split_at_byte(rest, b']')?;
         let (file, number) = origin.rsplit_once(':')?;
-        (is_digits(thread) && is_digits(number)).then_some((thread, file, number, message))
+        if is_digits(thread) && is_digits(number) { Some((thread, file, number, message)) } else { None }
     });
     let Some((thread, file, number, message)) = fields else {
         return Some(Entry::new(Format::Text, time, level, line));
@@ -28,7 +29,7 @@ pub(super) fn klog<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     row::write_string("process.thread.id", thread, out);
     row::write_string("log.origin.file.name", file, out);
     row::write_string("log.origin.file.line", number, out);
-    Some(Entry::new(Format::Klog, time, level, message.strip_prefix(' ').unwrap_or(message)))
+    Some(Entry::new(Format::Klog, time, level, message.trim_prefix(' ')))
 }
 
 /// Parses the formats that start with a time. `rest` follows the time.
@@ -57,9 +58,11 @@ fn nginx_error<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &
 /// `ERROR 1 --- [application] [thread] [trace-span] logger : message`, where only the thread is always there.
 fn spring_boot<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &'a str)> {
     let (level, rest) = split_at_byte(text.trim_start(), b' ')?;
-    let (level, (pid, rest)) = (Level::from_word(level)?, split_at_byte(rest, b' ')?);
+    let level = Level::from_word(level)?;
+    let (pid, rest) = split_at_byte(rest, b' ')?;
     let mut rest = rest.strip_prefix("--- ").filter(|_| is_digits(pid))?;
-    let (mut names, mut count) = ([""; 3], 0);
+    let mut names = [""; 3];
+    let mut count = 0;
     while let Some(bracketed) = rest.strip_prefix('[') {
         let (name, after) = bracketed.split_once("] ")?;
         (*names.get_mut(count)?, rest, count) = (name.trim(), after, count + 1);
@@ -72,14 +75,15 @@ fn spring_boot<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &
     row::write_present("process.thread.name", thread, out);
     row::write_present("trace.id", trace, out);
     row::write_string("log.logger", logger, out);
-    Some((Some(level), message.strip_prefix(' ').unwrap_or(message)))
+    Some((Some(level), message.trim_prefix(' ')))
 }
 
 /// `- logger - ERROR - message`, as in Python's logging cookbook.
 fn python_dashes<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &'a str)> {
     let (logger, rest) = split_at_byte(text.strip_prefix("- ")?, b' ')?;
     let (level, rest) = split_at_byte(rest.strip_prefix("- ")?, b' ')?;
-    let (level, message) = (python_level(level)?, rest.strip_prefix("- ")?);
+    let level = python_level(level)?;
+    let message = rest.strip_prefix("- ")?;
     row::write_string("log.logger", logger, out);
     Some((Some(level), message))
 }
@@ -87,17 +91,22 @@ fn python_dashes<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>,
 /// `ERROR:logger:message`, the default of Python's logging module.
 pub(super) fn python_basic<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     let length = line.bytes().take(9).position(|byte| byte == b':')?;
-    let (level, (logger, message)) =
-        (python_level(&line[..length])?, split_at_byte(&line[length + 1..], b':')?);
+    let level = python_level(&line[..length])?;
+    let (logger, message) = split_at_byte(&line[length + 1..], b':')?;
     let is_logger = logger.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    (is_logger && !logger.is_empty()).then(|| {
-        row::write_string("log.logger", logger, out);
-        Entry::new(Format::Python, LineTime::Absent, Some(level), message)
-    })
+    if !is_logger || logger.is_empty() {
+        return None;
+    }
+
+    row::write_string("log.logger", logger, out);
+    Some(Entry::new(Format::Python, LineTime::Absent, Some(level), message))
 }
 
 fn python_level(word: &str) -> Option<Level> {
-    matches!(word, "DEBUG" | "INFO" | "WARNING" | "ERROR" | "CRITICAL").then(|| Level::from_word(word))?
+    if !matches!(word, "DEBUG" | "INFO" | "WARNING" | "ERROR" | "CRITICAL") {
+        return None;
+    }
+    Level::from_word(word)
 }
 
 /// `[41] user@database ERROR:  message`. The prefix is configurable; the two spaces are not.
@@ -113,24 +122,30 @@ fn postgresql<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &'
     };
     let is_pid = pid.split('-').all(is_digits);
     let session = session.trim_matches([' ', ':']);
-    (is_pid && session.split(' ').count() <= 3).then(|| {
-        row::write_string("process.pid", pid, out);
-        row::write_app((!session.is_empty()).then_some(("session", session)), out);
-        (level, message)
-    })
+    if !is_pid || session.split(' ').count() > 3 {
+        return None;
+    }
+
+    row::write_string("process.pid", pid, out);
+    row::write_app((!session.is_empty()).then_some(("session", session)), out);
+    Some((level, message))
 }
 
 /// `[Sat Jan 31 12:00:00.1 2026] [proxy:error] [pid 7:tid 8] [client 10.0.0.7:512] message`. `rest` follows the time.
 pub(super) fn apache_error<'a>(stamp: Stamp, rest: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     let (source, mut message) = rest.strip_prefix("] [")?.split_once("] ")?;
     let (module, level) = source.rsplit_once(':').unwrap_or(("", source));
-    let level = Level::from_word(level).filter(|_| level.starts_with(|c: char| c.is_ascii_lowercase()))?;
+    if !level.starts_with(|c: char| c.is_ascii_lowercase()) {
+        return None;
+    }
+    let level = Level::from_word(level)?;
     let mut take = |label: &str| {
         let (value, rest) = message.strip_prefix(label)?.split_once("] ")?;
         message = rest;
         Some(value)
     };
-    let (process, client) = (take("[pid ").unwrap_or_default(), take("[client ").unwrap_or_default());
+    let process = take("[pid ").unwrap_or_default();
+    let client = take("[client ").unwrap_or_default();
     let (pid, thread) = process.split_once(":tid ").unwrap_or((process, ""));
     // Version 2.4, which names the process, also gives the client's port.
     let (address, port) = client.rsplit_once(':').filter(|_| !process.is_empty()).unwrap_or((client, ""));

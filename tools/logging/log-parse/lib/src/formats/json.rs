@@ -148,7 +148,8 @@ fn scalar(value: Value<'_>) -> Option<Cow<'_, str>> {
 /// Returns a time as text. Log4j and Google's libraries write an object of seconds and nanoseconds.
 fn time_text(value: Value<'_>) -> Option<Cow<'_, str>> {
     let Value::Object(object) = value else { return scalar(value) };
-    let (mut seconds, mut nanos) = ("", "0");
+    let mut seconds = "";
+    let mut nanos = "0";
     _ = ndjson::for_each_field(object.as_bytes(), |key, value| match (key.as_plain_str(), value) {
         (Some("epochSecond" | "seconds"), Value::Number(number)) => seconds = number,
         (Some("nanoOfSecond" | "nanos"), Value::Number(number)) => nanos = number,
@@ -161,18 +162,27 @@ fn implied_level(
     [serilog_time, caller, verbosity, error, mongodb_time, letter]: [Value; 6],
 ) -> Option<Level> {
     let has = |value: Value| value != Value::Missing;
+    if has(serilog_time) {
+        return Some(Level::Info);
+    }
     match (verbosity, letter) {
-        _ if has(serilog_time) => Some(Level::Info),
         (_, Value::Text(letter)) if has(mongodb_time) => Level::from_letter(letter.decode().bytes().next()?),
         (Value::Number(_), _) if has(caller) => Some(Level::Info),
-        _ => (has(caller) && has(error)).then_some(Level::Error),
+        _ => {
+            if has(caller) && has(error) {
+                Some(Level::Error)
+            } else {
+                None
+            }
+        }
     }
 }
 
 /// Whether a search server takes the object: it has no key twice, and is not nested too deeply.
 fn is_storable(object: &str, depth: usize) -> bool {
-    let (mut few_keys, mut many_keys, mut is_fit) =
-        (Vec::with_capacity(16), HashSet::new(), depth <= MAX_DEPTH);
+    let mut few_keys = Vec::with_capacity(16);
+    let mut many_keys = HashSet::new();
+    let mut is_fit = depth <= MAX_DEPTH;
     _ = ndjson::for_each_field(object.as_bytes(), |key, value| {
         let key = key.quoted();
         is_fit = is_fit && !few_keys.contains(&key) && is_storable_value(value, depth);

@@ -19,7 +19,8 @@ pub(super) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Opti
         rest = after.trim_start();
     }
     let find = |keys: &[&str]| pairs.iter().find(|(key, _)| keys.contains(key)).map(|(_, value)| value);
-    let (level, message) = (find(&["level", "lvl", "severity"]), find(&["msg", "message"]));
+    let level = find(&["level", "lvl", "severity"]);
+    let message = find(&["msg", "message"]);
     // Without a message, `level=3` may be about anything.
     let has_level = level.is_some_and(|word| crate::Level::from_word(word).is_some());
     if pairs.len() < 2 || !has_level && message.is_none() {
@@ -62,9 +63,11 @@ fn next_pair(text: &str) -> Option<(&str, Cow<'_, str>, &str)> {
 
 /// Resolves the usual escapes of a Go string, and leaves the others as they are.
 fn unescape(value: &str) -> Cow<'_, str> {
-    let (mut text, mut rest) = (String::new(), value);
+    let mut text = String::new();
+    let mut rest = value;
     while let Some(index) = memchr::memchr(b'\\', rest.as_bytes()) {
-        let (before, after) = (&rest[..index], &rest[index + 1..]);
+        let before = &rest[..index];
+        let after = &rest[index + 1..];
         let (character, length) = match after.as_bytes().first() {
             Some(b'n') => ('\n', 1),
             Some(b'r') => ('\r', 1),

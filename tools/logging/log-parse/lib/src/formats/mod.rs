@@ -85,10 +85,10 @@ pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entr
     {
         return entry;
     }
-    let unbracketed = line.strip_prefix('[').unwrap_or(line);
+    let unbracketed = line.trim_prefix('[');
     let entry = match clock.leading(unbracketed) {
         Some((stamp, rest)) if unbracketed.len() < line.len() => headers::apache_error(stamp, rest, out)
-            .or_else(|| Some(text::after_time(line, stamp, rest.strip_prefix(']').unwrap_or(rest)))),
+            .or_else(|| Some(text::after_time(line, stamp, rest.trim_prefix(']')))),
         Some((stamp, rest)) => headers::after_time(stamp, rest, out)
             .or_else(|| syslog::parse_after_time(line, stamp, rest, out))
             .or_else(|| Some(text::after_time(line, stamp, rest))),

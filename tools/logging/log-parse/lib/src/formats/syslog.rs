@@ -18,7 +18,13 @@ pub(super) fn parse_with_priority<'a>(line: &'a str, out: &mut Vec<u8>) -> Optio
             Some((LineTime::Given(stamp), parse_host_and_tag(rest, out).unwrap_or(rest.trim_start())))
         }
         // The prefix of sd-daemon(3), and haproxy's `format short`.
-        (None, None) => (priority < 8).then_some((LineTime::Absent, rest)),
+        (None, None) => {
+            if priority < 8 {
+                Some((LineTime::Absent, rest))
+            } else {
+                None
+            }
+        }
     };
     let Some((time, message)) = parsed else {
         out.truncate(start);
@@ -36,7 +42,8 @@ pub(super) fn parse_after_time<'a>(
     out: &mut Vec<u8>,
 ) -> Option<Entry<'a>> {
     let (host, after_host) = split_at_byte(rest.strip_prefix(' ')?, b' ')?;
-    let (time, tag) = (&line.as_bytes()[..line.len() - rest.len()], split_at_byte(after_host, b':')?.0);
+    let time = &line.as_bytes()[..line.len() - rest.len()];
+    let tag = split_at_byte(after_host, b':')?.0;
     // Any program may write RFC 3339, two words and a colon. Only rsyslog's precision, a process ID or what
     // looks like a host shows that they are syslog's.
     let is_syslog = match time.get(10)? {
@@ -84,12 +91,14 @@ fn parse_rfc5424<'a>(rest: &'a str, out: &mut Vec<u8>) -> Option<(LineTime, &'a 
         None => after_header.split_at(structured_data_len(after_header)?),
     };
     row::write_present("log.syslog.structured_data", structured_data, out);
-    Some((time, message.strip_prefix(' ').unwrap_or(message).trim_start_matches('\u{feff}')))
+    Some((time, message.trim_prefix(' ').trim_start_matches('\u{feff}')))
 }
 
 /// Returns the length of the structured data at the start of the text, such as `[a b="c ]\""][d]`.
 fn structured_data_len(text: &str) -> Option<usize> {
-    let (mut is_quoted, mut is_in_element, mut bytes) = (false, false, text.bytes().enumerate());
+    let mut is_quoted = false;
+    let mut is_in_element = false;
+    let mut bytes = text.bytes().enumerate();
     while let Some((index, byte)) = bytes.next() {
         match byte {
             b'\\' if is_quoted => _ = bytes.next(),

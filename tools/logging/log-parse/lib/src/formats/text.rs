@@ -27,9 +27,7 @@ pub(super) fn without_leading_time<'a>(line: &'a str, clock: &Clock) -> Entry<'a
         .or_else(|| time_in_json_start(line, clock));
     let (time, level) = match timed {
         Some((stamp, level)) => (LineTime::Given(stamp), level),
-        None if scan::resembles_time(line.strip_prefix('[').unwrap_or(line)) => {
-            (LineTime::Unreadable, own_level)
-        }
+        None if scan::resembles_time(line.trim_prefix('[')) => (LineTime::Unreadable, own_level),
         None => (LineTime::Absent, own_level.or_else(|| balancers::level(line))),
     };
     Entry::new(Format::Text, time, level, line)
@@ -38,7 +36,9 @@ pub(super) fn without_leading_time<'a>(line: &'a str, clock: &Clock) -> Entry<'a
 /// Reads a time that follows other fields of a header, such as a level and a thread. A sentence may mention a time
 /// too, so only the first field may be a plain word, and the header must have a level or start with a bracket.
 fn time_in_header(line: &str, own_level: Option<Level>, clock: &Clock) -> Option<(Stamp, Option<Level>)> {
-    let (mut depth, mut field_count, mut field_start) = (0_u32, 0, 0);
+    let mut depth = 0_u32;
+    let mut field_count = 0;
+    let mut field_start = 0;
     for (index, byte) in line.bytes().enumerate().take(MAX_BYTES_BEFORE_TIME) {
         match byte {
             b'[' | b'{' | b'(' => depth += 1,
@@ -63,7 +63,7 @@ fn time_in_header(line: &str, own_level: Option<Level>, clock: &Clock) -> Option
             let level = own_level.or_else(|| level_around_time(before, rest));
             let is_header =
                 level.is_some() || depth == 0 && before.starts_with('[') && before.trim_end().ends_with(']');
-            return is_header.then_some((stamp, level));
+            return if is_header { Some((stamp, level)) } else { None };
         }
     }
     None

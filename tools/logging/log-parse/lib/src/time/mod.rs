@@ -73,10 +73,15 @@ impl Stamp {
     /// Returns the Unix time that the stamp would have in UTC; `None` if there is no such date or time.
     fn wall_seconds(&self) -> Option<i64> {
         let date = (i64::from(self.year?), i64::from(self.month), i64::from(self.day));
-        let days = (1..=12).contains(&self.month).then(|| time::days_from_civil(date.0, date.1, date.2))?;
+        if !(1..=12).contains(&self.month) {
+            return None;
+        }
+        let days = time::days_from_civil(date.0, date.1, date.2);
         let exists = (1..=28).contains(&self.day) || time::civil_from_days(days) == date;
-        (exists && self.hour < 24 && self.minute < 60 && self.second <= 60)
-            .then(|| days * SECONDS_PER_DAY + i64::from(self.hour * 3600 + self.minute * 60 + self.second))
+        if !exists || self.hour >= 24 || self.minute >= 60 || self.second > 60 {
+            return None;
+        }
+        Some(days * SECONDS_PER_DAY + i64::from(self.hour * 3600 + self.minute * 60 + self.second))
     }
 }
 
@@ -112,7 +117,7 @@ impl TimeFormat {
     fn leading<'a>(&self, text: &'a str) -> Option<(Stamp, &'a str)> {
         let parse = |format: &str| BrokenDownTime::parse_prefix(format, text).ok();
         // As in strptime(3), %z also takes an offset with a colon.
-        let with_colon = self.0.contains("%z").then(|| parse(&self.0.replace("%z", "%:z"))).flatten();
+        let with_colon = if self.0.contains("%z") { parse(&self.0.replace("%z", "%:z")) } else { None };
         let (parsed, length) = with_colon.or_else(|| parse(&self.0))?;
         let number = |value: Option<i8>| value.map_or(0, |value| u32::from(value.unsigned_abs()));
         let nanos = parsed.subsec_nanosecond().unwrap_or(0).unsigned_abs();
@@ -232,30 +237,31 @@ impl Clock {
     /// Returns the Unix time of a stamp; `None` if it is impossible or ambiguous.
     pub(crate) fn unix_seconds(&self, stamp: &Stamp) -> Option<i64> {
         let today = || Stamp::from_unix(self.now);
-        let seconds = match stamp.year {
-            _ if stamp.month == 0 => {
-                let on_day = |offset| {
-                    let Stamp { year, month, day, .. } =
-                        Stamp::from_unix(self.now + offset * SECONDS_PER_DAY);
-                    self.in_zone(&Stamp { year, month, day, ..*stamp })
-                };
-                [1, 0, -1].into_iter().filter_map(on_day).find(|seconds| *seconds <= self.now + 3600)?
+        let seconds = if stamp.month == 0 {
+            let on_day = |offset| {
+                let Stamp { year, month, day, .. } = Stamp::from_unix(self.now + offset * SECONDS_PER_DAY);
+                self.in_zone(&Stamp { year, month, day, ..*stamp })
+            };
+            [1, 0, -1].into_iter().filter_map(on_day).find(|seconds| *seconds <= self.now + 3600)?
+        } else {
+            match stamp.year {
+                Some(_) if stamp.is_order_unsure && self.has_likelier_order(stamp) => return None,
+                Some(_) => self.in_zone(stamp)?,
+                // The latest such date that is past, or ahead only as far as a sender's zone or clock explains.
+                None => (today().year?.saturating_sub(8)..=today().year? + 1)
+                    .rev()
+                    .filter_map(|year| self.in_zone(&Stamp { year: Some(year), ..*stamp }))
+                    .find(|seconds| *seconds < (self.now / SECONDS_PER_DAY + 2) * SECONDS_PER_DAY)?,
             }
-            Some(_) if stamp.is_order_unsure && self.has_likelier_order(stamp) => return None,
-            Some(_) => self.in_zone(stamp)?,
-            // The latest such date that is past, or ahead only as far as a sender's zone or clock explains.
-            None => (today().year?.saturating_sub(8)..=today().year? + 1)
-                .rev()
-                .filter_map(|year| self.in_zone(&Stamp { year: Some(year), ..*stamp }))
-                .find(|seconds| *seconds < (self.now / SECONDS_PER_DAY + 2) * SECONDS_PER_DAY)?,
         };
-        STORABLE_SECONDS.contains(&seconds).then_some(seconds)
+        if STORABLE_SECONDS.contains(&seconds) { Some(seconds) } else { None }
     }
 
     /// Whether a date such as `03/01/26` is nearer to today with the year last.
     fn has_likelier_order(&self, stamp: &Stamp) -> bool {
         let distance = |stamp: Stamp| stamp.wall_seconds().map_or(u64::MAX, |time| time.abs_diff(self.now));
-        let (first, year) = (stamp.year.unwrap_or(0) % 100, Some(2000 + stamp.day));
+        let first = stamp.year.unwrap_or(0) % 100;
+        let year = Some(2000 + stamp.day);
         let is_past =
             |other: &Stamp| other.wall_seconds().is_some_and(|time| time < self.now + SECONDS_PER_DAY);
         [Stamp { year, day: first, ..*stamp }, Stamp { year, month: first, day: stamp.month, ..*stamp }]
@@ -273,7 +279,7 @@ impl Clock {
                 let wall_time = TimeZone::UTC.to_datetime(jiff::Timestamp::from_second(wall_seconds).ok()?);
                 let time = zone.to_timestamp(wall_time).ok()?;
                 let is_other_zone = matches!(stamp.zone, Zone::Ambiguous(name) if zone.to_offset_info(time).abbreviation() != name);
-                (!is_other_zone).then(|| time.as_second())
+                if is_other_zone { None } else { Some(time.as_second()) }
             }
         }
     }

@@ -51,14 +51,15 @@ pub(crate) fn leading(text: &str) -> Option<(Stamp, &str)> {
         _ => return None,
     };
     let is_cut = cursor.0.first().is_some_and(u8::is_ascii_alphanumeric);
-    (!is_cut).then(|| (stamp, &text[text.len() - cursor.0.len()..]))
+    if is_cut { None } else { Some((stamp, &text[text.len() - cursor.0.len()..])) }
 }
 
 /// Reads klog's `MMDD hh:mm:ss.uuuuuu`, and returns it with the text that follows.
 #[inline]
 pub(crate) fn klog(text: &str) -> Option<(Stamp, &str)> {
     let mut cursor = Cursor(text.as_bytes());
-    let (month, day) = (cursor.digits(2, 2)?, cursor.digits(2, 2)?);
+    let month = cursor.digits(2, 2)?;
+    let day = cursor.digits(2, 2)?;
     cursor.expect(b" ")?;
     let stamp = cursor.clock(Stamp { month, day, ..Stamp::default() }, b':')?;
     Some((stamp, &text[text.len() - cursor.0.len()..]))
@@ -102,10 +103,12 @@ impl Cursor<'_> {
     fn digits(&mut self, min: usize, max: usize) -> Option<u32> {
         let count = self.0.iter().take(max).take_while(|byte| byte.is_ascii_digit()).count();
         let (digits, rest) = self.0.split_at(count);
-        (count >= min).then(|| {
+        if count >= min {
             self.0 = rest;
-            digits.iter().fold(0, |number, digit| number * 10 + u32::from(digit - b'0'))
-        })
+            Some(digits.iter().fold(0, |number, digit| number * 10 + u32::from(digit - b'0')))
+        } else {
+            None
+        }
     }
 
     /// Reads one of the bytes of `choices`.
@@ -149,13 +152,14 @@ impl Cursor<'_> {
 
     /// `2026-01-31T12:00:00`, `2026/01/31 12:00:00`, `2026-01-31-12.00.00`, `2026-Jan-31 12:00:00`.
     fn year_first(&mut self) -> Option<Stamp> {
-        let (year, separator) = (self.digits(4, 4)?, self.expect(b"-/.")?);
+        let year = self.digits(4, 4)?;
+        let separator = self.expect(b"-/.")?;
         let month = self.digits(1, 2).or_else(|| self.name(&MONTHS))?;
         self.expect(&[separator])?;
         let date = Stamp { year: Some(year), month, day: self.digits(1, 2)?, ..Stamp::default() };
         self.expect(b"Tt _-:")?;
         // Gin puts a dash between date and time.
-        self.0 = self.0.strip_prefix(b"- ").unwrap_or(self.0);
+        self.0 = self.0.trim_prefix(b"- ");
         let stamp = self.attempt(|cursor| cursor.clock(date, b':').or_else(|| cursor.minutes_only(date)));
         let stamp = stamp.or_else(|| self.clock(date, b'.'))?;
         Some(self.zone(stamp))
@@ -172,16 +176,23 @@ impl Cursor<'_> {
         };
         self.expect(b"T _-");
         let stamp = self.clock(date, b':').or_else(|| {
-            let (hour, minute, second) = (self.digits(2, 2)?, self.digits(2, 2)?, self.digits(2, 2)?);
+            let hour = self.digits(2, 2)?;
+            let minute = self.digits(2, 2)?;
+            let second = self.digits(2, 2)?;
             Some(self.subsecond(Stamp { hour, minute, second, ..date }))
         })?;
         // Without separators, only the ranges tell a time from other numbers.
-        (stamp.is_valid() && (2000..2100).contains(&year)).then(|| self.zone(stamp))
+        if !stamp.is_valid() || !(2000..2100).contains(&year) {
+            return None;
+        }
+        Some(self.zone(stamp))
     }
 
     /// `31/Jan/2026:12:00:00 +0100`, `31-Jan-2026 12:00:00.123`, `31 Jan 2026 12:00:00`.
     fn day_first(&mut self) -> Option<Stamp> {
-        let (day, separator, month) = (self.digits(1, 2)?, self.expect(b"/- ")?, self.name(&MONTHS)?);
+        let day = self.digits(1, 2)?;
+        let separator = self.expect(b"/- ")?;
+        let month = self.name(&MONTHS)?;
         self.expect(&[separator])?;
         let date = Stamp { year: Some(self.digits(4, 4)?), month, day, ..Stamp::default() };
         self.expect(b": ")?;
@@ -191,7 +202,9 @@ impl Cursor<'_> {
 
     /// Android's `01-31 12:00:00.123`, and Spark's `26/01/31 12:00:00`.
     fn short_numeric(&mut self) -> Option<Stamp> {
-        let (first, separator, second) = (self.digits(2, 2)?, self.expect(b"-/")?, self.digits(2, 2)?);
+        let first = self.digits(2, 2)?;
+        let separator = self.expect(b"-/")?;
+        let second = self.digits(2, 2)?;
         let date = if separator == b'-' {
             Stamp { month: first, day: second, ..Stamp::default() }
         } else {
@@ -231,7 +244,7 @@ impl Cursor<'_> {
     fn spaced_year(&mut self) -> Option<u32> {
         self.expect(b" ")?;
         let year = self.digits(4, 4).filter(|year| (1970..2100).contains(year))?;
-        self.is_at_word_end().then_some(year)
+        if self.is_at_word_end() { Some(year) } else { None }
     }
 
     /// Reads the time of day into `date`.
@@ -246,10 +259,10 @@ impl Cursor<'_> {
         })?;
         let half_day = self.attempt(|cursor| {
             // Java puts a narrow no-break space before it.
-            cursor.0 = cursor.0.strip_prefix("\u{202f}".as_bytes()).unwrap_or(cursor.0);
+            cursor.0 = cursor.0.trim_prefix("\u{202f}".as_bytes());
             cursor.expect(b" ");
             let (half, _) = (cursor.expect(b"AP")?, cursor.expect(b"M")?);
-            (cursor.is_at_word_end() && (1..=12).contains(&stamp.hour)).then_some(half)
+            if cursor.is_at_word_end() && (1..=12).contains(&stamp.hour) { Some(half) } else { None }
         });
         if let Some(half) = half_day {
             stamp.hour = stamp.hour % 12 + if half == b'P' { 12 } else { 0 };
@@ -276,7 +289,8 @@ impl Cursor<'_> {
                     cursor.digits(1, 3).filter(|_| cursor.is_at_word_end())
                 });
                 if let Some(millis) = millis {
-                    (stamp.nanos, stamp.fraction_digits) = (millis * 1_000_000, 3);
+                    stamp.nanos = millis * 1_000_000;
+                    stamp.fraction_digits = 3;
                 }
             }
             _ => {}
@@ -291,7 +305,8 @@ impl Cursor<'_> {
         while let [digit @ b'0'..=b'9', rest @ ..] = self.0 {
             stamp.nanos += u32::from(digit - b'0') * unit;
             stamp.fraction_digits += u8::from(unit > 0);
-            (self.0, unit) = (rest, unit / 10);
+            self.0 = rest;
+            unit /= 10;
         }
     }
 
@@ -310,7 +325,7 @@ impl Cursor<'_> {
         let sign = match self.expect(b"+-Zz")? {
             b'+' => 1,
             b'-' => -1,
-            _ => return self.is_at_word_end().then_some(0),
+            _ => return if self.is_at_word_end() { Some(0) } else { None },
         };
         let hours = self.digits(2, 2)?;
         let minutes = self.attempt(|cursor| {
@@ -323,7 +338,7 @@ impl Cursor<'_> {
         let minutes = minutes.unwrap_or(0);
         let is_offset =
             is_certain && hours <= 14 && minutes < 60 && minutes.is_multiple_of(15) && self.is_at_word_end();
-        is_offset.then(|| sign * (hours * 3600 + minutes * 60).cast_signed())
+        if is_offset { Some(sign * (hours * 3600 + minutes * 60).cast_signed()) } else { None }
     }
 
     fn zone_name(&mut self) -> Option<Zone> {
@@ -333,7 +348,7 @@ impl Cursor<'_> {
         let (name, minutes) = ZONE_NAMES.iter().find(|(name, _)| name.as_bytes() == word)?;
         self.0 = rest;
         let zone = minutes.map_or(Zone::Ambiguous(name), |minutes| Zone::Offset(minutes * 60));
-        self.is_at_word_end().then_some(zone)
+        if self.is_at_word_end() { Some(zone) } else { None }
     }
 
     fn is_at_word_end(self) -> bool {

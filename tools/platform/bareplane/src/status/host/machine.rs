@@ -47,8 +47,8 @@ fn file_name(path: &Path) -> String {
 
 fn arrays(root: &Path) -> impl Iterator<Item = Finding> {
     entries(root.join("sys/block")).filter_map(|device| {
-        let (name, missing) =
-            (file_name(&device), number(device.join("md/degraded")).filter(|count| *count > 0)?);
+        let name = file_name(&device);
+        let missing = number(device.join("md/degraded")).filter(|count| *count > 0)?;
         let progress = if read(device.join("md/sync_action")).is_some_and(|action| action == "recover") {
             ", and is being rebuilt"
         } else {
@@ -69,8 +69,9 @@ fn arrays(root: &Path) -> impl Iterator<Item = Finding> {
 fn bonds(root: &Path) -> impl Iterator<Item = Finding> {
     let links = root.join("sys/class/net");
     entries(links.clone()).filter_map(move |bond| {
-        let (name, members, aggregator) =
-            (file_name(&bond), read(bond.join("bonding/slaves"))?, read(bond.join("bonding/ad_aggregator")));
+        let name = file_name(&bond);
+        let members = read(bond.join("bonding/slaves"))?;
+        let aggregator = read(bond.join("bonding/ad_aggregator"));
         let is_down = |member: &&str| {
             let own = |attribute: &str| read(links.join(member).join("bonding_slave").join(attribute));
             own("mii_status").is_none_or(|status| status != "up")
@@ -79,8 +80,11 @@ fn bonds(root: &Path) -> impl Iterator<Item = Finding> {
                     .is_some_and(|id| !id.is_empty() && own("ad_aggregator_id").as_ref() != Some(id))
         };
         let down: Vec<_> = members.split_whitespace().filter(is_down).collect();
-        (!down.is_empty())
-            .then(|| warn(BOND, &name, format!("the bond {name} does not use {}", abridged(&down))))
+        if down.is_empty() {
+            None
+        } else {
+            Some(warn(BOND, &name, format!("the bond {name} does not use {}", abridged(&down))))
+        }
     })
 }
 
@@ -117,7 +121,8 @@ fn pending_updates(lines: &[String], earlier: &Pending, now: u64) -> Pending {
 }
 
 fn updates(prober: &Prober) -> Option<Finding> {
-    let (path, now) = (Path::new(STATE_DIR).join("updates.json"), UNIX_EPOCH.elapsed().ok()?.as_secs());
+    let path = Path::new(STATE_DIR).join("updates.json");
+    let now = UNIX_EPOCH.elapsed().ok()?.as_secs();
     let mut pending: Pending =
         read(&path).and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
     // An installation changes dpkg's database.
@@ -142,16 +147,18 @@ fn updates(prober: &Prober) -> Option<Finding> {
         .filter(|(_, since)| now.saturating_sub(**since) >= MAX_PENDING_DAYS * DAY_SECONDS)
         .map(|(name, _)| name)
         .collect();
-    (!overdue.is_empty()).then(|| {
-        warn(
-            UPDATES,
-            "updates",
-            format!(
-                "security updates have been pending for over {MAX_PENDING_DAYS} days: {}",
-                abridged(&overdue)
-            ),
-        )
-    })
+    if overdue.is_empty() {
+        return None;
+    }
+
+    Some(warn(
+        UPDATES,
+        "updates",
+        format!(
+            "security updates have been pending for over {MAX_PENDING_DAYS} days: {}",
+            abridged(&overdue)
+        ),
+    ))
 }
 
 fn findings(root: &Path) -> impl Iterator<Item = Finding> {

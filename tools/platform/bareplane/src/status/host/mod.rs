@@ -87,8 +87,8 @@ impl Settings {
         let names = |is_selected: &dyn Fn(&platform::Host) -> bool| -> Vec<_> {
             platform.hosts.iter().filter(|host| is_selected(host)).map(|host| host.name.clone()).collect()
         };
-        let (control_planes, is_timer) =
-            (names(&|host| host.has_role(Role::ControlPlane)), caller != Caller::Status);
+        let control_planes = names(&|host| host.has_role(Role::ControlPlane));
+        let is_timer = caller != Caller::Status;
         let calico = if platform.cluster.cni.is_some() { ",calico" } else { "" };
         let millis = |time: Duration| time.as_millis().try_into().unwrap_or(u64::MAX);
         Ok(Self {
@@ -141,9 +141,10 @@ type Check = (&'static str, fn(&Prober) -> Probe);
 impl Prober {
     pub(super) fn checks(&self) -> Vec<Check> {
         let Settings { caller, balancers, nodes, workers, observers, bmc_poller, .. } = &self.settings;
-        let (is_observer, is_poller) =
-            (observers.contains(&self.host), bmc_poller.as_ref() == Some(&self.host));
-        let (reports, is_status) = (is_observer && *caller != Caller::Standby, *caller == Caller::Status);
+        let is_observer = observers.contains(&self.host);
+        let is_poller = bmc_poller.as_ref() == Some(&self.host);
+        let reports = is_observer && *caller != Caller::Standby;
+        let is_status = *caller == Caller::Status;
         let checks: [(bool, Check); 22] = [
             (true, ("units", system::units)),
             (true, ("ages", system::ages)),
@@ -168,7 +169,10 @@ impl Prober {
             (is_poller, ("hardware", commands::hardware)),
             (is_poller && !is_status, ("machine-limits", commands::machine_limits)),
         ];
-        checks.into_iter().filter_map(|(is_wanted, check)| is_wanted.then_some(check)).collect()
+        checks
+            .into_iter()
+            .filter_map(|(is_wanted, check)| if is_wanted { Some(check) } else { None })
+            .collect()
     }
 
     /// Returns the results in the order in which they end, up to the time limit.
@@ -176,7 +180,8 @@ impl Prober {
         let (sender, receiver) = mpsc::channel();
         for (name, check) in self.checks() {
             // A thread that hangs in a dead file system must not hold up the others, so none is joined.
-            let (prober, sender) = (self.clone(), sender.clone());
+            let prober = self.clone();
+            let sender = sender.clone();
             std::thread::spawn(move || sender.send((name, check(&prober))));
         }
         // The commands have been ended by then.

@@ -92,8 +92,11 @@ fn has_extension(path: &Path, extension: &str) -> bool {
 }
 
 pub(super) fn ages(prober: &Prober) -> Probe {
-    let (backups, mut spooled) = (&prober.settings.backup_dir, Vec::new());
-    SHIPPER_DIRS.iter().for_each(|directory| add_descendants(directory.as_ref(), &mut spooled));
+    let backups = &prober.settings.backup_dir;
+    let mut spooled = Vec::new();
+    for directory in SHIPPER_DIRS.iter() {
+        add_descendants(directory.as_ref(), &mut spooled);
+    }
     let spool_ages = |is_selected: &dyn Fn(&Path) -> bool| {
         spooled.iter().filter(|path| is_selected(path)).filter_map(age).collect::<Vec<_>>().into_iter()
     };
@@ -227,7 +230,9 @@ pub(super) fn pods(prober: &Prober) -> Probe {
         let tries: Vec<_> = endpoints
             .into_iter()
             .take(MAX_DNS_PODS)
-            .map(|(address, node)| scope.spawn(move || is_silent(address).then_some(SilentNode { node })))
+            .map(|(address, node)| {
+                scope.spawn(move || if is_silent(address) { Some(SilentNode { node }) } else { None })
+            })
             .collect();
         Probe::of_records(
             tries.into_iter().filter_map(|attempt| {

@@ -153,8 +153,8 @@ impl<'a> Problem<'a> {
     }
 
     pub(super) fn text(&self) -> String {
-        let (Finding { check, target, .. }, (advice, command)) =
-            (self.finding, advice_and_command(self.finding));
+        let Finding { check, target, .. } = self.finding;
+        let (advice, command) = advice_and_command(self.finding);
         let advice = if advice.is_empty() { String::new() } else { format!("fix: {advice}\n") };
         format!(
             "{}: {check} of {target}: {}\n{advice}next: {command}",

@@ -56,7 +56,9 @@ impl History {
                     ["{#ID}", "{#TITLE}", "{#AREA}"].map(|name| row[name].as_str().unwrap().to_owned());
                 assert!(list.contains(&id) && row["{#COUNT}"] == 1);
                 self.items.insert(id.clone());
-                self.messages.extend(self.open.insert(id, [title.clone(), area]).is_none().then_some(title));
+                if self.open.insert(id, [title.clone(), area]).is_none() {
+                    self.messages.push(title);
+                }
             }
             let lists = format!("{list}{}", std::mem::replace(&mut self.last_list, list.to_owned()));
             let ended = self.open.extract_if(.., |id, [_, area]| {
@@ -289,8 +291,8 @@ fn a_summary_counts_what_is_beyond_the_limit() {
 
 #[test]
 fn warnings_wait_for_working_hours() {
-    let (mut history, findings) =
-        (History { is_night: true, ..History::new() }, ["hosts disk w1 warn", "hosts disk w2"]);
+    let mut history = History { is_night: true, ..History::new() };
+    let findings = ["hosts disk w1 warn", "hosts disk w2"];
     assert_eq!(history.run(60, &findings), ["w2 has ($SECRET)"]);
     history.is_night = false;
     assert_eq!(history.run(1, &findings), ["w1 has ($SECRET)"]);

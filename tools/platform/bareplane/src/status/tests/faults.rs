@@ -101,14 +101,16 @@ fn healthy_output(name: &str) -> Vec<String> {
 }
 
 fn run_check(name: &str, fault: Option<Fault>) -> Probe {
-    let (mut lines, mut status) = (healthy_output(name), Some(0));
+    let mut lines = healthy_output(name);
+    let mut status = Some(0);
     match fault {
         None => {}
         Some(Fault::Slow) => status = None,
         Some(Fault::Silent) => return Probe::default(),
         // es-query ends with 1 only if it has found nothing.
         Some(Fault::Failing(code)) if name == "logs" => {
-            (lines, status) = (Vec::new(), Some(code));
+            lines = Vec::new();
+            status = Some(code);
         }
         Some(Fault::Failing(code)) => status = Some(code),
         Some(Fault::Cut) => lines.last_mut().unwrap().truncate(3),
@@ -133,7 +135,8 @@ fn survey(scope: Scope, run: impl Fn(&str) -> Probe) -> (Vec<Report>, Vec<&'stat
 
 /// Judges hosts that have all printed `stdout`.
 fn survey_of(scope: Scope, stdout: &str, run: impl Fn(&str) -> Probe) -> (Vec<Report>, Vec<&'static str>) {
-    let (platform, args) = (&platform::parse(DOCUMENT).unwrap(), &Args::parse_from(["t"]).status);
+    let platform = &platform::parse(DOCUMENT).unwrap();
+    let args = &Args::parse_from(["t"]).status;
     let result = HostResult { stdout: Some(empty("login") + stdout), ..HostResult::default() };
     let local: Vec<_> =
         local_commands(args, platform, Duration::ZERO).iter().map(|(area, _)| *area).collect();
@@ -165,7 +168,9 @@ fn no_area_passes_with_a_slow_failing_cut_or_unparsable_check() {
             unknown_areas.extend(reports.iter().filter(is_unknown).map(|report| report.area));
         }
         // Status 1 of kafka-lag is a verdict.
-        unknown_areas.extend(matches!(fault, Fault::Failing(1)).then_some("kafka"));
+        if matches!(fault, Fault::Failing(1)) {
+            unknown_areas.insert("kafka");
+        }
         assert_eq!(unknown_areas, areas, "{fault:?}");
     }
 }
@@ -205,7 +210,8 @@ fn an_unreadable_record_hides_no_other() {
 
 #[test]
 fn a_slow_check_keeps_the_alarms_of_its_area_open_and_pages_nobody() {
-    let (own, cluster) = (Scope::Host("cp1"), Scope::Cluster("cp1"));
+    let own = Scope::Host("cp1");
+    let cluster = Scope::Cluster("cp1");
     // The check, its area, and the runs after which it raises a warning.
     for (scope, check, area, runs) in [
         (own, "steps", "pipelines", Some(3)),

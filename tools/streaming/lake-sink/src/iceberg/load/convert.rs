@@ -63,7 +63,9 @@ impl Conversion<'_, '_> {
         let sequence_number = table.as_ref().map_or(0, |table| table.metadata().last_sequence_number);
         match progress {
             Progress::NotStarted => {
-                table.as_ref().map_or(Ok(()), |table| self.require_other_inputs(table))?;
+                if let Some(table) = table.as_ref() {
+                    self.require_other_inputs(table)?;
+                }
                 let commit = self.lake.entry_count();
                 let start =
                     Unfinished { lake: url.to_owned(), topic: self.topic.to_owned(), commit, rows: 0 };

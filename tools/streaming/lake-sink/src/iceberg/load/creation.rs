@@ -157,7 +157,10 @@ impl Loader<'_> {
         if !has_writer {
             return self.settle_without_table(index, topic, &sample);
         }
-        sample.iter().try_for_each(|(partition, row)| self.write_row(topic, partition, row))
+        for (partition, row) in sample.iter() {
+            self.write_row(topic, partition, row)?;
+        }
+        Ok(())
     }
 
     /// Returns the key of a table that gets these rows first.

@@ -69,7 +69,10 @@ impl Loader<'_> {
     pub(crate) fn outdated_key(&self, topic: &str) -> Option<Vec<String>> {
         let state = self.state(topic)?;
         let key = state.writer.as_ref()?.key();
-        (!state.plan.key.is_empty() && !is_same_key(&key, &state.plan.key)).then_some(key)
+        if state.plan.key.is_empty() || is_same_key(&key, &state.plan.key) {
+            return None;
+        }
+        Some(key)
     }
 
     /// Commits a topic's rows so far, and takes the next ones as a snapshot.

@@ -57,7 +57,8 @@ impl<'a> RowWriter<'a> {
         table: String,
         source: &'a SourceColumns,
     ) -> Self {
-        let (columns, key) = (source_columns(source), &source.key);
+        let columns = source_columns(source);
+        let key = &source.key;
         let key_indices =
             key.iter().filter_map(|name| source.names().position(|other| other == name)).collect();
         let encoder = RowEncoder::new(columns.clone(), Vec::new(), key)
@@ -105,8 +106,12 @@ impl<'a> RowWriter<'a> {
     /// A row with a substitute is in the table, but counts as rejected too.
     fn finish(mut self) -> Rejected {
         let warnings: BTreeSet<_> = self.substituted.values().collect();
-        warnings.iter().for_each(|(column, reason)| cli::warn(format!("{}: {column}: {reason}", self.topic)));
-        self.rejected.iter().for_each(|(index, _)| _ = self.substituted.remove(index));
+        for (column, reason) in warnings.iter() {
+            cli::warn(format!("{}: {column}: {reason}", self.topic));
+        }
+        for (index, _) in self.rejected.iter() {
+            _ = self.substituted.remove(index);
+        }
         for (index, (column, reason)) in self.substituted {
             let message = format!("the copy has a substitute: {reason}");
             self.rejected.push((index, RowError { rule: Some("column"), field: Some(column), message }));
@@ -162,7 +167,9 @@ impl<'a> RowWriter<'a> {
             self.appended.extend(row);
             return Ok(());
         }
-        if let Some(row) = row.as_ref().filter(|_| !change.unchanged.is_empty()) {
+        if !change.unchanged.is_empty()
+            && let Some(row) = row.as_ref()
+        {
             if self.pending.contains_key(&old_key) || self.pending.contains_key(&self.key_of(row)) {
                 self.flush()?;
             }

@@ -56,7 +56,9 @@ pub(in crate::postgres) fn without_views(
             .execute(sql)
             .context(format!("replacing the view {name}, which uses a column whose type changes"))
     };
-    views.iter().rev().try_for_each(|view| run(&format!("{DROP} {}", view[0]), &view[0]).map(drop))?;
+    for view in views.iter().rev() {
+        run(&format!("{DROP} {}", view[0]), &view[0]).map(drop)?;
+    }
     work()?;
     for view in &views {
         let [name, create, restore] = &view[..] else { continue };

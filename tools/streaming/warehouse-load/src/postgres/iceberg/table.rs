@@ -41,10 +41,13 @@ impl Loader<'_> {
             self.create_schema()?;
         }
         if !added.is_empty() {
-            let session = should_apply.then_some(&self.session);
+            let session = if should_apply { Some(&self.session) } else { None };
             self.follower.alter(session, &mut self.target, &self.key_columns, &added)?;
         }
-        retyped.into_iter().try_for_each(|column| self.retype(column, should_apply))
+        for column in retyped {
+            self.retype(column, should_apply)?;
+        }
+        Ok(())
     }
 
     /// `IF NOT EXISTS` would need the privilege to create schemas.

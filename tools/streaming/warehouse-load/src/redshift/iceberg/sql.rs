@@ -73,20 +73,24 @@ impl Batch {
         let mut added = Vec::new();
         let mut retyped = Vec::new();
 
-        for column in step.columns.iter().filter(|_| !is_fixed) {
-            let (wanted, sql_type) = new_column(column);
-            let Some(found) = columns.iter_mut().find(|found| found.name.to_lowercase() == wanted.name)
-            else {
-                added.push(format!("{} {sql_type}", quote_identifier(&wanted.name)));
-                columns.push(wanted);
-                continue;
-            };
+        if !is_fixed {
+            for column in step.columns.iter() {
+                let (wanted, sql_type) = new_column(column);
+                let Some(found) = columns.iter_mut().find(|found| found.name.to_lowercase() == wanted.name)
+                else {
+                    added.push(format!("{} {sql_type}", quote_identifier(&wanted.name)));
+                    columns.push(wanted);
+                    continue;
+                };
 
-            // A type that the user has chosen stays.
-            let former = step.former_column(column).map(|former| new_column(&former).0);
-            if former.is_some_and(|former| has_same_type(&former, found)) && !has_same_type(&wanted, found) {
-                retyped.push((quote_identifier(&found.name), sql_type));
-                *found = Column { name: found.name.clone(), ..wanted };
+                // A type that the user has chosen stays.
+                let former = step.former_column(column).map(|former| new_column(&former).0);
+                if former.is_some_and(|former| has_same_type(&former, found))
+                    && !has_same_type(&wanted, found)
+                {
+                    retyped.push((quote_identifier(&found.name), sql_type));
+                    *found = Column { name: found.name.clone(), ..wanted };
+                }
             }
         }
 

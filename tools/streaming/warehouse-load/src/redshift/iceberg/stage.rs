@@ -165,7 +165,10 @@ impl Stage {
     }
 
     pub(super) fn remove_own(&self) -> lake::iceberg::Result<()> {
-        self.files.iter().try_for_each(|(name, _)| self.directory.remove(name))
+        for (name, _) in self.files.iter() {
+            self.directory.remove(name)?;
+        }
+        Ok(())
     }
 }
 

@@ -160,7 +160,8 @@ impl Session {
 
     fn exchange(&self, request: &Request) -> http_client::Result<Value> {
         let response = self.client.send(request, Instant::now() + self.options.request_timeout)?;
-        let (status, retry_after) = (response.status(), response.retry_after());
+        let status = response.status();
+        let retry_after = response.retry_after();
         if status == 204 {
             return Ok(Value::Null);
         }

@@ -112,13 +112,17 @@ fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
     if addresses.is_empty() {
         return Ok(());
     }
-    let interface =
-        balancers.iter().all(|host| host.entry.interface.is_some()).then_some("--iface={interface}");
+    let interface = if balancers.iter().all(|host| host.entry.interface.is_some()) {
+        Some("--iface={interface}")
+    } else {
+        None
+    };
     let command = Remote::bare_command("vip-status")
         .args(addresses.iter().map(|vip| format!("--vip={vip}")))
         .args(interface);
     let reply = run.fan_out(balancers, &command.fan_options(&["--records"]))?;
-    let (mut vips, results): (Vec<Vip>, _) = (reply.records("vip")?, reply.results()?);
+    let mut vips: Vec<Vip> = reply.records("vip")?;
+    let results = reply.results()?;
     let silent = balancers.without(&balancers.named(vips.iter().map(|vip| vip.host.as_str())));
     for name in silent.names() {
         let result = results.iter().find(|result| result.host == name);

@@ -106,7 +106,7 @@ fn fetch_if_changed(run: &mut Run, seed: &Hosts, path: &Path) -> Outcome<Option<
     let content = run.output(seed, &Remote::system("cat").arg(ADMIN_CONF))?;
     let is_private = fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o777 == 0o600);
     let is_current = is_private && fs::read_to_string(path).is_ok_and(|saved| saved == content);
-    Ok((!is_current).then_some(content))
+    Ok(if is_current { None } else { Some(content) })
 }
 
 fn is_admin_kubeconfig(text: &str, ca: Option<&str>) -> bool {

@@ -58,7 +58,8 @@ impl Part<Up> for Logging {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, _: &Hosts) -> Outcome<Shippers> {
-        let (mut secrets, mut manifest) = (Vec::new(), None);
+        let mut secrets = Vec::new();
+        let mut manifest = None;
         if let Some(settings) = run.platform().logging.clone() {
             sections::check_login(run, "elasticsearch");
             if run.platform().endpoints.kibana.is_some() {
@@ -154,8 +155,8 @@ fn server_documents(
 /// Returns the document of es-setup(1).
 fn streams(platform: &Platform, settings: &platform::Logging) -> Value {
     let sources = ["pods", "journal"].into_iter().chain(platform.shipped_audit_log().map(|_| "audit"));
-    let (cluster, names) =
-        (&platform.cluster.name, sources.map(|source| platform.log_stream(source)).collect::<Vec<_>>());
+    let cluster = &platform.cluster.name;
+    let names = sources.map(|source| platform.log_stream(source)).collect::<Vec<_>>();
     let mut stream = json!({"replicas": settings.replicas, "priority": STREAM_PRIORITY, "names": names});
     if let Some(keep) = &settings.keep {
         stream["keep"] = json!(keep);
@@ -175,7 +176,8 @@ fn await_logs(run: &mut Run, hosts: &Hosts) -> Outcome {
     struct Heartbeat {
         message: String,
     }
-    let (snapshot, stream) = (run.work.snapshot(), run.platform().log_stream("journal"));
+    let snapshot = run.work.snapshot();
+    let stream = run.platform().log_stream("journal");
     let filter = r#"process.name:"bareplane-heartbeat""#;
     let query =
         ["es-query", "--platform", &snapshot, "--index", &stream, "--since=5m", "--limit=100000", filter];
@@ -191,13 +193,11 @@ fn await_logs(run: &mut Run, hosts: &Hosts) -> Outcome {
         }
         if run.system.now() >= deadline {
             run.report.messages(&reply.messages);
-            let (why, fix) = (
-                "no log of this host has reached Elasticsearch",
-                "see `journalctl -u bareplane-logs-journal` on it",
-            );
-            silent
-                .names()
-                .for_each(|name| run.report_unresolved(&[run.finding(name, "log-arrival", why, fix)]));
+            let why = "no log of this host has reached Elasticsearch";
+            let fix = "see `journalctl -u bareplane-logs-journal` on it";
+            for name in silent.names() {
+                run.report_unresolved(&[run.finding(name, "log-arrival", why, fix)]);
+            }
             return Ok(());
         }
         run.system.sleep(POLL_INTERVAL)?;

@@ -190,8 +190,8 @@ fn test_direct_alarm(run: &mut Run, hosts: &Hosts) -> Outcome {
 fn await_values(run: &mut Run, hosts: &Hosts) -> Outcome {
     let results = run.fan_out(hosts, &Remote::system("bash").args(["-c", AWAIT_VALUES]))?.results()?;
     for result in results.iter().filter(|result| result.error.is_some()) {
-        let (why, fix) =
-            ("Zabbix has accepted no value of this host", "see `journalctl -u bareplane-checks` on it");
+        let why = "Zabbix has accepted no value of this host";
+        let fix = "see `journalctl -u bareplane-checks` on it";
         run.report_unresolved(&[run.finding(&result.host, "first-values", why, fix)]);
     }
     Ok(())
@@ -215,6 +215,8 @@ fn sync_hosts(run: &mut Run, settings: &platform::Monitoring, verb: Verb) -> Out
     ]);
     args.extend(settings.templates.iter().map(|name| format!("--template={name}")));
     // Each pod that ends would send a message about its link.
-    args.extend(settings.notify.is_some().then(|| format!("--macro={INTERFACE_FILTER}")));
+    if settings.notify.is_some() {
+        args.push(format!("--macro={INTERFACE_FILTER}"));
+    }
     sections::on_server(run, "zabbix", "zbx-sync", verb, &args)
 }

@@ -35,8 +35,8 @@ impl Part<Up> for Network {
         if !up.selects(&Upgrade) {
             calico::compare_versions(run, up)?;
         }
-        if let Some(manifest) =
-            up.sources.calico_manifest.as_ref().filter(|_| images::has_own_registries(run.platform()))
+        if let Some(manifest) = &up.sources.calico_manifest
+            && images::has_own_registries(run.platform())
         {
             let text = std::fs::read_to_string(run.local_path(manifest)).unwrap_or_default();
             images::look_up_own(run, "cluster.cni", &images::of_manifest(&text))?;
@@ -49,8 +49,12 @@ impl Part<Up> for Network {
     }
 
     fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
-        addons.iter().try_for_each(|addon| addon.converge(run, hosts, Verb::Plan))?;
-        if let Some(manifest) = up.sources.calico_manifest.as_ref().filter(|_| !run.has_cluster()) {
+        for addon in &addons {
+            addon.converge(run, hosts, Verb::Plan)?;
+        }
+        if !run.has_cluster()
+            && let Some(manifest) = &up.sources.calico_manifest
+        {
             run.plan_creation(&format!("{SHARED_DIR}/{}", manifest.name()));
         }
         converge_manifest(run, up, Verb::Plan)?;
@@ -58,7 +62,9 @@ impl Part<Up> for Network {
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, addons: Vec<StagedAddon>) -> Outcome {
-        addons.iter().try_for_each(|addon| addon.converge(run, hosts, Verb::Apply))?;
+        for addon in &addons {
+            addon.converge(run, hosts, Verb::Apply)?;
+        }
         // The API may have been unavailable during the preflight.
         if up.sources.calico_manifest.is_some() && run.is_running() && !up.calico.has_compared_pools {
             calico::compare_pools(run, up)?;

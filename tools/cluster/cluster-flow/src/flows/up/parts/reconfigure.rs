@@ -144,7 +144,8 @@ impl SettingsPlan {
                 finding.severity == Severity::Critical || finding.current.as_deref() == Some("stalled")
             });
         } else {
-            let (has_seed, planned) = (!self.seed(run).is_empty(), self.nodes.name_set());
+            let has_seed = !self.seed(run).is_empty();
+            let planned = self.nodes.name_set();
             run.findings.differences.retain(|finding| {
                 let is_shared = ["kube-proxy", "kubeadm-config"].contains(&finding.check.as_str());
                 let is_resolved = ["kubeadm-init", "kubeadm-join"].contains(&finding.tool.as_str())
@@ -206,7 +207,8 @@ impl SettingsPlan {
 
 /// Returns a local file for each control plane, with the keys that are in effect there.
 fn fetch_keys(run: &mut Run) -> Outcome<Vec<String>> {
-    let (planes, mut files) = (run.hosts().control_planes(), Vec::new());
+    let planes = run.hosts().control_planes();
+    let mut files = Vec::new();
     run.step(&planes, &Remote::command(TOOL, "export-keys").arg("--out").arg(EXPORTED_KEYS))?;
     for (name, host) in planes.one_by_one() {
         let keys = run.output(&host, &Remote::system("cat").arg(EXPORTED_KEYS))?;

@@ -28,7 +28,8 @@ impl Part<Up> for Renewal {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
-        let renewal = run.platform().cluster.certificate_renewal.clone().filter(|_| up.comparison.is_some());
+        let renewal =
+            if up.comparison.is_some() { run.platform().cluster.certificate_renewal.clone() } else { None };
         let hosts = run.available(hosts);
         let Some((renewal, (_, host))) = renewal.zip(hosts.one_by_one().next()) else { return Ok(()) };
         // systemd-analyze also accepts an event that never comes, but then prints no time from now.

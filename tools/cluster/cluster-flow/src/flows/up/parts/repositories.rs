@@ -29,10 +29,12 @@ impl Part<Up> for Repositories {
         // A joined node that is not upgraded takes no package from these repositories. An expired key must not keep the
         // run from repairing it.
         let settled = hosts.joined().without(&up.upgrading);
-        let (names, mut exempt) = (settled.name_set(), Vec::new());
+        let names = settled.name_set();
+        let mut exempt = Vec::new();
         for finding in run.findings.missing.iter_mut().filter(|finding| finding.check == "key-expired") {
             if let Some(name) = names.get(finding.host()) {
-                (finding.status, finding.severity) = (Status::Warn, Severity::Medium);
+                finding.status = Status::Warn;
+                finding.severity = Severity::Medium;
                 finding.why += "; this node's repositories are left as they are";
                 finding.fix(RENEWAL_FIX);
                 exempt.push(*name);

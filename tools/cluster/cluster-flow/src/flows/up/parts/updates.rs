@@ -36,7 +36,9 @@ impl Part<Up> for Updates {
     fn preflight(&self, run: &mut Run, _: &mut Up, _: &Hosts) -> Outcome<StagedAddon> {
         let job = run.platform().image_updates.as_ref().map(|_| update_job(run.platform()));
         let manifest = job.and_then(|job| run.or_local_problem(job)).map(|job| format!("{job:#}\n"));
-        if let Some(updates) = run.platform().image_updates.clone().filter(|_| manifest.is_some()) {
+        if let Some(updates) = run.platform().image_updates.clone()
+            && manifest.is_some()
+        {
             images::look_up(run, "image_updates.image", &updates.image)?;
             servers::try_charts_login(run, &updates.branch)?;
         }
@@ -67,7 +69,8 @@ fn read_public_keys(path: &str, image: &str) -> cli::Result<String> {
 /// Returns the manifest of the job that runs image-update(1). The job gets no credentials for Kubernetes, and of
 /// the document only what it needs.
 fn update_job(platform: &Platform) -> cli::Result<Value> {
-    let (mut data, mut logins) = (Map::new(), Map::new());
+    let mut data = Map::new();
+    let mut logins = Map::new();
     for name in ["charts", "registry"] {
         let login = platform.logins.get(name).cloned().unwrap_or_default();
         let mut settings = json!({"user": login.user});

@@ -144,12 +144,14 @@ fn roll_until(run: &mut Run, up: &Up, hosts: &Hosts, stage: &str, options: &[&st
 /// Returns the nodes' changes, which replace the comparison's findings about versions.
 fn plan_nodes(run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Vec<Hosted<Change>>> {
     let reply = run.query(hosts, &command(up, Verb::Plan, []))?;
-    let (findings, changes) = (reply.findings()?, reply.changes()?);
+    let findings = reply.findings()?;
+    let changes = reply.changes()?;
     up.upgrading = hosts.named(changes.iter().map(Hosted::host));
     up.resumed = up
         .upgrading
         .named(findings.iter().filter(|finding| finding.check == "unfinished-upgrade").map(Hosted::host));
-    let (planned, resumed) = (hosts.name_set(), up.resumed.name_set());
+    let planned = hosts.name_set();
+    let resumed = up.resumed.name_set();
     run.findings.differences.retain(|finding| match finding.check.as_str() {
         "kubernetes-version" => !planned.contains(finding.host()),
         "membership" => true,

@@ -81,7 +81,8 @@ fn verify_within(run: &mut Run, timeout: Duration) -> Outcome<bool> {
 }
 
 fn verify_once(run: &mut Run) -> Outcome<bool> {
-    let (mut command, balancers) = (run.verify_command(), run.hosts().balancers());
+    let mut command = run.verify_command();
+    let balancers = run.hosts().balancers();
     if !balancers.is_empty() {
         let reply =
             run.fan_out(&balancers, &Remote::bare_command("vip-status").fan_options(&["--records"]))?;

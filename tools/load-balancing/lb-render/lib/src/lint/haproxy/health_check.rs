@@ -113,7 +113,7 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
                 ("ver", false) => option.word(4),
                 _ => "",
             };
-            (!value.is_empty()).then_some((option, value))
+            if value.is_empty() { None } else { Some((option, value)) }
         })
     }
 
@@ -123,13 +123,16 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
             return None;
         }
         if !self.uses_tls(server) {
-            return (self.accepts(400) == Some(false)).then_some(Rejection::Plaintext);
+            return if self.accepts(400) == Some(false) { Some(Rejection::Plaintext) } else { None };
         }
         let (status, cause) = self.api_response(server)?;
         // Without anonymous authentication, the status is 401 instead of 403.
         let may_pass = |status| self.accepts(status) != Some(false);
         let is_rejected = !(may_pass(status) || status == 403 && may_pass(401));
-        is_rejected.then(|| Rejection::Status(format!("{cause} gets {status}")))
+        if !is_rejected {
+            return None;
+        }
+        Some(Rejection::Status(format!("{cause} gets {status}")))
     }
 
     /// Returns the status of an API server's response over TLS with a description of the request, if it is known.
@@ -138,7 +141,8 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         let request_lines = || self.option.into_iter().chain(self.rule("send"));
         let mentions =
             |text: &str| request_lines().flat_map(Line::words).any(|word| word.to_lowercase().contains(text));
-        let (method, uri) = (field("meth").unwrap_or("OPTIONS"), field("uri").unwrap_or("/"));
+        let method = field("meth").unwrap_or("OPTIONS");
+        let uri = field("uri").unwrap_or("/");
         let has_host = mentions("host") || self.option.is_some_and(|option| !option.word(5).is_empty());
         if field("ver") == Some("HTTP/1.1") && !has_host {
             return Some((400, "HTTP/1.1 without a Host header".into()));
@@ -169,7 +173,10 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
             status == 200
         } else {
             let pattern = expect.value_after("rstatus")?.trim_start_matches(['^', '(']);
-            (status >= 400 && pattern.starts_with('2') && !pattern.contains('4')).then_some(false)?
+            if status < 400 || !pattern.starts_with('2') || pattern.contains('4') {
+                return None;
+            }
+            false
         };
         Some(is_match != expect.has_word("!"))
     }

@@ -59,8 +59,10 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
         } else if proxy.binds().next().is_some() && proxy.is_tcp() && proxy.timeout("client").is_none() {
             lint_timeout(proxy, "client", report);
         }
-        for line in proxy.binds().filter(|_| proxy.is_tcp()) {
-            lint_bind(line, &backends, local_addresses, report);
+        if proxy.is_tcp() {
+            for line in proxy.binds() {
+                lint_bind(line, &backends, local_addresses, report);
+            }
         }
     }
     for proxy in &proxies {
@@ -72,7 +74,9 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
         let weak_login = proxy
             .lines()
             .find(|line| line.keyword() == "stats" && line.word(1) == "auth" && is_weak_login(line.word(2)));
-        if let Some(line) = weak_login.filter(|_| !proxy.section.find(&["bind"]).all(is_local)) {
+        if !proxy.section.find(&["bind"]).all(is_local)
+            && let Some(line) = weak_login
+        {
             report.add_finding(&rules::STATS_PASSWORD, Some(line.number), line.statement());
         }
     }
@@ -168,7 +172,10 @@ fn lint_detection_time<'a>(proxy: &Proxy<'a>, is_shared: bool, report: &mut Repo
     let uses_tls = health_check.uses_tls(server);
     let awaits_response = health_check.option.is_some() || uses_tls;
     let check_timeout = proxy.timeout("check");
-    if let Some((line, _)) = check_timeout.filter(|_| uses_tls && connect_timeout_ms < inter.min(500.0)) {
+    if uses_tls
+        && connect_timeout_ms < inter.min(500.0)
+        && let Some((line, _)) = check_timeout
+    {
         report.add_finding(
             &rules::CHECK_HANDSHAKE_TIMEOUT_SHORT,
             Some(line.number),

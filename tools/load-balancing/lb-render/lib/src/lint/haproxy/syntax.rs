@@ -79,14 +79,15 @@ fn global_mistake(line: &Line) -> Option<String> {
     let is_known = keyword.contains('.')
         || keywords::GLOBAL_PREFIXES.iter().any(|prefix| keyword.starts_with(prefix))
         || is_listed(keywords::GLOBAL, keyword);
-    (!is_known).then(|| unknown("keyword", keyword, "global"))
+    if is_known { None } else { Some(unknown("keyword", keyword, "global")) }
 }
 
 fn proxy_mistake(section: &Section, line: &Line) -> Option<String> {
     let [keyword, value] = plain_words(line);
     let kind = section.kind();
-    let unless_listed =
-        |list: &str, what: &str, word: &str| (!is_listed(list, word)).then(|| unknown(what, word, kind));
+    let unless_listed = |list: &str, what: &str, word: &str| {
+        if is_listed(list, word) { None } else { Some(unknown(what, word, kind)) }
+    };
     match (kind, keyword) {
         ("defaults", "bind" | "server") | ("frontend", "server") => {
             Some(format!("`{keyword}` is not allowed in {kind}"))
@@ -111,9 +112,11 @@ fn proxy_mistake(section: &Section, line: &Line) -> Option<String> {
 }
 
 fn duration_mistake(text: &str) -> Option<String> {
-    parse_duration_ms(text)
-        .is_none_or(|ms| ms > MAX_TIMEOUT_MS)
-        .then(|| format!("`{text}` is not a whole number with a unit, of up to 24 days"))
+    if parse_duration_ms(text).is_none_or(|ms| ms > MAX_TIMEOUT_MS) {
+        Some(format!("`{text}` is not a whole number with a unit, of up to 24 days"))
+    } else {
+        None
+    }
 }
 
 fn is_port(text: &str) -> bool {
@@ -142,7 +145,8 @@ fn bind_mistake(section: &Section, line: &Line) -> Option<String> {
 }
 
 fn address_mistake(server: &Line) -> Option<String> {
-    let (name, endpoint) = (server.word(1), server.word(2));
+    let name = server.word(1);
+    let endpoint = server.word(2);
     if endpoint.is_empty() || endpoint == "check" {
         return Some("a server needs a name and an address".into());
     }
@@ -151,7 +155,7 @@ fn address_mistake(server: &Line) -> Option<String> {
     }
     let (host, port) = split_endpoint(endpoint)?;
     let has_valid_port = port.is_empty() || is_port(port.trim_start_matches(['+', '-']));
-    (!is_host(host) || !has_valid_port).then(|| format!("`{endpoint}` is not ADDRESS:PORT"))
+    if !is_host(host) || !has_valid_port { Some(format!("`{endpoint}` is not ADDRESS:PORT")) } else { None }
 }
 
 fn server_keyword_mistake(line: &Line) -> Option<String> {

@@ -69,7 +69,11 @@ pub(super) fn lint_api_route(backends: &[&Proxy], proxies: &[Proxy], report: &mu
         proxies.iter().flat_map(Proxy::routes).any(|line| line.word(1).contains(['%', '$']));
     let has_frontends = proxies.iter().any(|proxy| proxy.binds().next().is_some());
     let is_routed = backends.iter().any(|backend| backend.frontends(proxies).next().is_some());
-    if let Some(backend) = backends.first().filter(|_| has_frontends && !is_routed && !has_dynamic_route) {
+    if has_frontends
+        && !is_routed
+        && !has_dynamic_route
+        && let Some(backend) = backends.first()
+    {
         let header = &backend.section.header;
         report.add_finding(
             &rules::UNROUTED,

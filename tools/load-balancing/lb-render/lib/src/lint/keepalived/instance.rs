@@ -100,13 +100,17 @@ impl<'a> Instance<'a> {
     /// Returns the authentication type and the eight significant characters of the password. VRRP version 3
     /// and strict mode have no authentication.
     pub(in crate::lint) fn authentication(&self) -> Option<(String, String)> {
-        let block = self
-            .node
-            .get("authentication")
-            .filter(|_| self.version == VrrpVersion::V2 && !self.is_strict())?;
+        if self.version != VrrpVersion::V2 || self.is_strict() {
+            return None;
+        }
+        let block = self.node.get("authentication")?;
         let setting = |name: &str| block.get(name).map_or("", |node| node.word(1)).to_owned();
-        let (kind, password) = (setting("auth_type"), setting("auth_pass"));
-        (!kind.is_empty() && !password.is_empty()).then(|| (kind, password.chars().take(8).collect()))
+        let kind = setting("auth_type");
+        let password = setting("auth_pass");
+        if kind.is_empty() || password.is_empty() {
+            return None;
+        }
+        Some((kind, password.chars().take(8).collect()))
     }
 
     /// Returns the source address of the adverts (`unicast_src_ip`), if it is configured.
@@ -169,6 +173,9 @@ impl<'a> Instance<'a> {
 /// Parses possibly fractional seconds into milliseconds.
 fn parse_seconds_as_ms(seconds: &str) -> Option<u32> {
     let seconds: f64 = seconds.parse().ok()?;
+    if !(0.0..=255.0).contains(&seconds) {
+        return None;
+    }
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked first")]
-    (0.0..=255.0).contains(&seconds).then(|| (seconds * 1000.0).round() as u32)
+    Some((seconds * 1000.0).round() as u32)
 }

@@ -115,7 +115,8 @@ fn lint_election(instance: &Instance, report: &mut Report) {
 fn lint_tracking(instance: &Instance, report: &mut Report) {
     let tracks = Track::all_of(instance);
     for track in &tracks {
-        let (line, weight) = (Some(track.node.line), track.weight);
+        let line = Some(track.node.line);
+        let weight = track.weight;
         let has_weight = weight != 0 && track.kind != "track_bfd";
         if let Some(reason) = &track.ignored_because {
             report.add_finding(&rules::TRACK_IGNORED, line, reason);
@@ -137,7 +138,9 @@ fn lint_tracking(instance: &Instance, report: &mut Report) {
         report.add_finding(&rules::HAPROXY_UNTRACKED, Some(instance.node.line), "");
     }
     let find_track = |kind: &str| tracks.iter().find(|track| track.kind == kind);
-    if let Some(track) = find_track("track_file").filter(|_| find_track("track_script").is_none()) {
+    if let Some(track) = find_track("track_file")
+        && find_track("track_script").is_none()
+    {
         report.add_finding(&rules::TRACK_FILE_ALONE, Some(track.node.line), track.node.statement());
     }
     if let Some(track) = find_track("track_process") {
@@ -152,7 +155,9 @@ fn lint_accept(instance: &Instance, report: &mut Report) {
     let may_accept = instance.version == VrrpVersion::V3 && node.get("accept").is_some();
     let strict = node.get("strict_mode").or_else(|| instance.config.global("vrrp_strict"));
     let cause = node.get("no_accept").or(strict.filter(|_| instance.is_strict() && !may_accept));
-    if let Some(cause) = cause.filter(|_| instance.priority < 255) {
+    if instance.priority < 255
+        && let Some(cause) = cause
+    {
         let current_setting = format!("{} for {}", cause.statement(), node.word(1));
         report.add_finding(&rules::VRRP_STRICT, Some(cause.line), current_setting);
     }

@@ -29,7 +29,8 @@ const RANGES: [(&str, RangeInclusive<i32>); 4] =
 
 pub(super) fn lint(config: &Config, report: &mut Report) {
     for issue in &config.issues {
-        let (line, keyword) = (Some(issue.line), &issue.keyword);
+        let line = Some(issue.line);
+        let keyword = &issue.keyword;
         match issue.kind {
             IssueKind::UnknownKeyword => {
                 report.add_finding(&rules::UNKNOWN_KEYWORD, line, keyword);
@@ -50,12 +51,15 @@ pub(super) fn lint(config: &Config, report: &mut Report) {
     }
     let blocks = config.find("vrrp_instance").chain(config.find("vrrp_script"));
     for block in blocks.flat_map(|block| [Some(block), block.get("authentication")]).flatten() {
-        block.nodes().iter().for_each(|node| lint_value(node, report));
+        for node in block.nodes() {
+            lint_value(node, report);
+        }
     }
 }
 
 fn lint_value(node: &Node, report: &mut Report) {
-    let (keyword, value) = (node.keyword(), node.word(1));
+    let keyword = node.keyword();
+    let value = node.word(1);
     let is_valid = match RANGES.iter().find(|(name, _)| *name == keyword) {
         Some((_, range)) => value.parse().is_ok_and(|number| range.contains(&number)),
         None if keyword == "state" => matches!(value, "MASTER" | "BACKUP"),

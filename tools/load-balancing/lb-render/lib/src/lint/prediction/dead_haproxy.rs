@@ -73,7 +73,7 @@ fn violation(nodes: &[VrrpNode], holder: usize) -> Option<(&'static Rule, String
     }
     // A node of lower priority holds the address only after another fault.
     let is_first = nodes.len() > 1 && nodes.iter().all(|node| node.priority <= nodes[holder].priority);
-    is_first.then_some((&NO_TAKEOVER, outcome.explanation))
+    if is_first { Some((&NO_TAKEOVER, outcome.explanation)) } else { None }
 }
 
 /// Returns whether another instance of the sync group has other checks, whose failure moves the whole group.
@@ -81,7 +81,8 @@ fn follows_other_checks(instance: &Instance) -> bool {
     let names = |instance: &Instance| {
         Track::all_of(instance).iter().map(|track| track.node.keyword().to_owned()).collect::<Vec<_>>()
     };
-    let (group_line, own_names) = (instance.group.map(|group| group.line), names(instance));
+    let group_line = instance.group.map(|group| group.line);
+    let own_names = names(instance);
     Instance::all_in_config(instance.config)
         .iter()
         .filter(|other| group_line.is_some() && other.group.map(|group| group.line) == group_line)

@@ -22,7 +22,7 @@ pub(super) fn initial_master(nodes: &[VrrpNode]) -> Option<usize> {
     let is_decided = (0..nodes.len()).all(|index| {
         !is_tied(index) || nodes[index].source_address.is_some() && nodes[best_index].source_address.is_some()
     });
-    is_decided.then_some(best_index)
+    if is_decided { Some(best_index) } else { None }
 }
 
 /// Returns the candidate whose timer expires first, and the length of that timer.
@@ -113,7 +113,7 @@ pub(super) fn failover_after_check(
         };
         let Some((failover_min, failover_max)) = failover.outage_ms else { continue };
         let min_detection_ms = if unknown_reason.is_some() { 0.0 } else { *min };
-        let takeover = failover.explanation.strip_prefix(&master_node.name).unwrap_or(&failover.explanation);
+        let takeover = failover.explanation.trim_prefix(&master_node.name);
         return Outcome {
             outage_ms: Some((min_detection_ms + failover_min, max + failover_max)),
             formula: format!("{formula} + {}", failover.formula),

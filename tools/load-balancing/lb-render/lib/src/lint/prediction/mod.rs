@@ -46,11 +46,11 @@ pub(super) fn predict_all(parsed_files: &ParsedFiles) -> Vec<Prediction> {
 fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<Prediction> {
     let member_names = node_names(members);
     let mut vips: Vec<String> = Vec::new();
-    virtual_addresses(members).map(|address| address.to_string()).for_each(|vip| {
+    for vip in virtual_addresses(members).map(|address| address.to_string()) {
         if !vips.contains(&vip) {
             vips.push(vip);
         }
-    });
+    }
     let router = VirtualRouter { vips, nodes: vrrp_nodes(members, parsed_files) };
     if let Some(rule) = split_brain_rule(members) {
         let explanation =
@@ -178,7 +178,8 @@ impl VirtualRouter {
     fn failback_prediction(&self, master: usize) -> Option<Prediction> {
         let recovered_node = &self.nodes[master];
         let successor = election::silent_failover(&self.nodes, master).master?;
-        let (current_master, advert_ms) = (&self.nodes[successor], self.nodes[successor].advert_ms);
+        let current_master = &self.nodes[successor];
+        let advert_ms = self.nodes[successor].advert_ms;
         let fails_back = recovered_node.preempts && recovered_node.priority > current_master.priority;
         let delay_ms = recovered_node.master_down_ms(advert_ms)
             + f64::from(recovered_node.preempt_delay_ms)
@@ -255,7 +256,8 @@ impl VirtualRouter {
             holders_after,
             partial: None,
         };
-        let (formula, explanation) = ("unknown".into(), explanation.into());
+        let formula = "unknown".into();
+        let explanation = explanation.into();
         Prediction {
             case: case.into(),
             min_ms: 0,
@@ -314,7 +316,7 @@ fn split_brain_rule(members: &[RouterMember]) -> Option<&'static str> {
             ),
         ]
         .into_iter()
-        .find_map(|(rule, is_violated)| is_violated.then_some(rule))
+        .find_map(|(rule, is_violated)| if is_violated { Some(rule) } else { None })
     })
 }
 
@@ -348,7 +350,7 @@ fn node_names(members: &[RouterMember]) -> Vec<String> {
     };
     let depth = (0..min_depth).find(|depth| all_differ(*depth));
     let name = |path: &Vec<&str>| match depth {
-        Some(depth) => path[depth].strip_suffix(".conf").unwrap_or(path[depth]).to_owned(),
+        Some(depth) => path[depth].trim_suffix(".conf").to_owned(),
         None => path.join("/"),
     };
     paths.iter().map(name).collect()

@@ -148,7 +148,10 @@ fn result_without_api(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles
     if track.ignored_because.is_some() {
         return Some(ProbeResult::independent_of_api());
     }
-    let definition = track.definition.filter(|_| !track.is_reversed)?;
+    if track.is_reversed {
+        return None;
+    }
+    let definition = track.definition?;
     match track.kind {
         "track_script" => Some(evaluate_script(definition, host, parsed_files).when_api_down),
         "track_process" => {
@@ -189,9 +192,10 @@ fn script_detection(
         }
         ProbeResult::Fails(run_ms) => {
             let run_ms = run_ms.unwrap_or(timeout_ms).min(timeout_ms);
-            let (timeout_term, min_intervals) =
-                (if run_ms == 0 { String::new() } else { format!(" + timeout {run_ms}") }, fall - 1);
-            let (interval_ms, run_ms) = (f64::from(interval), f64::from(run_ms));
+            let timeout_term = if run_ms == 0 { String::new() } else { format!(" + timeout {run_ms}") };
+            let min_intervals = fall - 1;
+            let interval_ms = f64::from(interval);
+            let run_ms = f64::from(run_ms);
             DetectionTime::Within {
                 min: f64::from(min_intervals) * interval_ms + run_ms,
                 max: f64::from(fall) * interval_ms + run_ms,
@@ -294,7 +298,8 @@ fn track_file_detection(
         option_text.and_then(|option_text| option_text.strip_suffix("ms")?.parse().ok()).unwrap_or(default)
     };
     let fall = watcher.iter().skip_while(|word| *word != "--fall").nth(1).and_then(|fall| fall.parse().ok());
-    let (interval_ms, timeout_ms) = (option_ms("--interval", 100), option_ms("--timeout", 800));
+    let interval_ms = option_ms("--interval", 100);
+    let timeout_ms = option_ms("--timeout", 800);
     let hang_detection_ms = crate::timing::hang_detection_ms(interval_ms, timeout_ms, fall.unwrap_or(2));
     let detected_after = |delay_ms: f64, explanation: &str| DetectionTime::Within {
         min: delay_ms,

@@ -206,7 +206,10 @@ fn option_value<'a>(args: &'a [String], names: &[&str], short: char) -> Option<&
 /// Parses seconds such as `2`, `0.8` or `2s` into milliseconds.
 fn parse_seconds_as_ms(text: &str) -> Option<u32> {
     let seconds: f64 = text.trim_end_matches('s').parse().ok()?;
-    (0.0..=86_400.0).contains(&seconds).then(|| crate::timing::round_ms(seconds * 1000.0))
+    if !(0.0..=86_400.0).contains(&seconds) {
+        return None;
+    }
+    Some(crate::timing::round_ms(seconds * 1000.0))
 }
 
 /// Parses a duration such as `800ms` or `2s` into milliseconds.

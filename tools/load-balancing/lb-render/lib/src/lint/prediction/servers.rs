@@ -40,7 +40,7 @@ pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
             _ => return None,
         }
     }
-    (!ports.is_empty()).then_some(ports)
+    if ports.is_empty() { None } else { Some(ports) }
 }
 
 /// Returns the address and port of each `bind` in front of a backend.
@@ -101,12 +101,20 @@ pub(super) fn predict_server_loss(config: &Config, failure: ServerFailure) -> Op
         return Some(ClientImpact { max_outage_ms, partial: None, formula: mark_down.formula, explanation });
     }
     let retry = Redispatch::new(proxy, failure);
-    let partial_outage = (retry.wait_ms != Some(0.0)).then(|| PartialOutage {
-        one_in: retry.spreads_evenly.then(|| u32::try_from(active_servers.len()).unwrap_or(u32::MAX)),
-        wait_ms: retry.wait_ms.map(round_ms),
-        until_min_ms: mark_down.range_ms.map_or(0, |(min, _)| round_ms(min)),
-        until_max_ms: mark_down.range_ms.map(|(_, max_outage_ms)| round_ms(max_outage_ms)),
-    });
+    let partial_outage = if retry.wait_ms == Some(0.0) {
+        None
+    } else {
+        Some(PartialOutage {
+            one_in: if retry.spreads_evenly {
+                Some(u32::try_from(active_servers.len()).unwrap_or(u32::MAX))
+            } else {
+                None
+            },
+            wait_ms: retry.wait_ms.map(round_ms),
+            until_min_ms: mark_down.range_ms.map_or(0, |(min, _)| round_ms(min)),
+            until_max_ms: mark_down.range_ms.map(|(_, max_outage_ms)| round_ms(max_outage_ms)),
+        })
+    };
     let symptom = match failure {
         ServerFailure::Killed => "is refused",
         ServerFailure::Silent => "gets no answer",
@@ -208,12 +216,17 @@ impl Redispatch {
         };
         let interval = option.word(2).parse().unwrap_or(-1_i32);
         // The number of the first retry that goes to another server, counted from 1.
-        let redispatch_retry = match interval {
-            _ if retries < 1 => return no_redispatch("no retries"),
-            _ if !is_hash_based => 1,
-            0 => return no_redispatch("`option redispatch 0` keeps it on the same server"),
-            1.. => interval,
-            _ => (retries + 1 + interval).max(1),
+        if retries < 1 {
+            return no_redispatch("no retries");
+        }
+        let redispatch_retry = if is_hash_based {
+            match interval {
+                0 => return no_redispatch("`option redispatch 0` keeps it on the same server"),
+                1.. => interval,
+                _ => (retries + 1 + interval).max(1),
+            }
+        } else {
+            1
         };
         if redispatch_retry > retries {
             return no_redispatch("its retries end before one goes to another server");

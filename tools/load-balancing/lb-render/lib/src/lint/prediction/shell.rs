@@ -191,7 +191,10 @@ impl ScriptAnalyzer<'_> {
 fn parse_assignment(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once('=')?;
     let is_identifier = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    (is_identifier && !value.contains(['(', '`', ' '])).then(|| (name, value.trim_matches(['"', '\''])))
+    if !is_identifier || value.contains(['(', '`', ' ']) {
+        return None;
+    }
+    Some((name, value.trim_matches(['"', '\''])))
 }
 
 /// Returns the first command of a pipeline, without redirections. If that command prints nothing, a `grep`

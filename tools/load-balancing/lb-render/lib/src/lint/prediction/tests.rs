@@ -23,7 +23,8 @@ fn summary(predictions: &[Prediction], case: &str) -> String {
     let effect = prediction.fate.as_ref().unwrap();
     let names = |names: &Option<Vec<String>>| names.as_ref().map_or("?".into(), |names| names.join("+"));
     let time = |ms: Option<u32>| ms.map_or("-".into(), |ms| ms.to_string());
-    let (min, max) = (time((!prediction.unknown).then_some(prediction.min_ms)), time(prediction.max_ms));
+    let min = time((!prediction.unknown).then_some(prediction.min_ms));
+    let max = time(prediction.max_ms);
     format!("{}>{} {min}..{max}", names(&effect.holders_before), names(&effect.holders_after))
 }
 
@@ -155,12 +156,14 @@ fn a_tracked_process_has_weight_1_by_default() {
 fn weights_within_a_sync_group_are_ignored() {
     let group = "vrrp_sync_group G {\n group {\n API\n }\n}\n";
     let script = "script \"killall -0 haproxy\"\n weight -20";
-    let (lb1, lb2) = (keepalived_conf(script, "", 101) + group, keepalived_conf(script, "", 100) + group);
+    let lb1 = keepalived_conf(script, "", 101) + group;
+    let lb2 = keepalived_conf(script, "", 100) + group;
     assert_eq!(
         summary(&predict_files(&[("lb1.conf", &lb1), ("lb2.conf", &lb2)]), "haproxy-killed"),
         "lb1>lb1 0..-"
     );
-    let (lb1, lb2) = (lb1.replace("weight -20", ""), lb2.replace("weight -20", ""));
+    let lb1 = lb1.replace("weight -20", "");
+    let lb2 = lb2.replace("weight -20", "");
     assert_eq!(
         summary(&predict_files(&[("lb1.conf", &lb1), ("lb2.conf", &lb2)]), "haproxy-killed"),
         "lb1>lb2 609..1609"
@@ -204,10 +207,8 @@ fn predicts_each_virtual_address_separately() {
             .replace("10.0.0.9", "10.0.0.10")
     };
     let script = "script \"pidof haproxy\"";
-    let (lb1, lb2) = (
-        keepalived_conf(script, "", 101) + &second_instance(100),
-        keepalived_conf(script, "", 100) + &second_instance(101),
-    );
+    let lb1 = keepalived_conf(script, "", 101) + &second_instance(100);
+    let lb2 = keepalived_conf(script, "", 100) + &second_instance(101);
     let predictions = predict_files(&[("lb1.conf", &lb1), ("lb2.conf", &lb2)]);
     let summary_for = |vip: &str| {
         let for_vip: Vec<_> = predictions

@@ -148,7 +148,8 @@ fn reports_what_haproxy_refuses_but_not_what_it_may_accept() {
 /// Returns the failures of a pair with these changes and further files, and whether the address leaves a killed haproxy.
 fn judge_pair(changes: &[(&str, &str)], further_files: &[(&str, &str)]) -> (String, bool) {
     let conf = |priority| edited(&multicast_conf(priority, 7, "10.0.0.9", ""), changes);
-    let (first, second) = (conf(101), conf(100));
+    let first = conf(101);
+    let second = conf(100);
     let files = [&[("a", first.as_str()), ("b", second.as_str())], further_files].concat();
     let predictions = predict(&sources(&files)).unwrap();
     let moves = predictions
