@@ -12,7 +12,7 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use values::cidr::Cidr;
+use values::cidr::{Cidr, Family};
 use yaml::{Field, MappingReader};
 
 use crate::check::dangers::{KAFKA_LOGIN, OFFSITE};
@@ -45,6 +45,7 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let load_balancing = keys.optional("load_balancing", decode_load_balancing);
     let defaults = keys.optional_or("defaults", Defaults::default(), decode_defaults);
     let hosts = keys.required("hosts", |f| f.list(|f| Some(decode_host(f, &defaults)))).unwrap_or_default();
+
     let packages = keys.optional("packages", operation::decode_packages).unwrap_or_default();
     let maintenance = keys.optional("maintenance", operation::decode_maintenance).unwrap_or_default();
     let firewall =
@@ -52,12 +53,14 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let host_image = keys.optional("host_image", install::decode_host_image);
     let hardening = keys.optional("hardening", protection::decode_hardening);
     let tls = keys.optional("tls", protection::decode_tls);
+
     let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
     let logins = keys.optional_or("logins", BTreeMap::new(), services::decode_logins);
     let has_monitor = hosts.iter().any(|host| host.has_role(Role::Monitor));
     let monitoring = keys.optional("monitoring", |f| services::decode_monitoring(f, has_monitor));
     let has_audit_log = cluster.as_ref().is_some_and(|cluster| cluster.audit.is_some());
     let logging = keys.optional("logging", |f| services::decode_logging(f, has_audit_log));
+
     let addons = keys.optional_or("addons", Vec::new(), |f| f.list(|f| Some(services::decode_addon(f))));
     let image_updates = keys.optional("image_updates", services::decode_image_updates);
     let mut accept = keys.optional_or("accept", Vec::new(), |f| f.list(Field::text));
@@ -107,10 +110,12 @@ fn decode_protection<T>(
     keys.optional_or(key, default, |field| if is_off(field) { Some(None) } else { Some(decode(field)) })
 }
 
+fn has_flag(flags: &Flags, prefix: &str) -> bool {
+    flags.keys().any(|name| name.replace('_', "-").starts_with(prefix))
+}
+
 /// Gives the protections their defaults, unless the user's own flags do their job.
 fn decode_cluster_protections(keys: &mut MappingReader, cluster: &mut Cluster) {
-    let has_flag =
-        |flags: &Flags, prefix: &str| flags.keys().any(|name| name.replace('_', "-").starts_with(prefix));
     let api_flags = &cluster.api_server.flags;
     let kubelets = cluster.node_groups.iter().map(|group| &group.kubelet).chain([&cluster.kubelet]);
     let has_own_certificates = kubelets
@@ -154,13 +159,15 @@ fn decode_cluster_protections(keys: &mut MappingReader, cluster: &mut Cluster) {
 
 /// Adds the flags of the CIS benchmark that Kubernetes leaves unsafe.
 fn add_default_flags(cluster: &mut Cluster) {
-    let switch_off = |flags: &mut Flags, name: &str| {
-        flags.entry(name.to_owned()).or_insert_with(|| "false".to_owned());
-    };
     switch_off(&mut cluster.api_server.flags, TOKEN_EXTENSION);
     switch_off(&mut cluster.api_server.flags, PROFILING);
     switch_off(&mut cluster.controller_manager.flags, PROFILING);
     switch_off(&mut cluster.scheduler.flags, PROFILING);
+}
+
+/// Sets a flag to false, unless the user has set it.
+fn switch_off(flags: &mut Flags, name: &str) {
+    flags.entry(name.to_owned()).or_insert_with(|| "false".to_owned());
 }
 
 fn decode_cluster(field: &Field) -> Option<Cluster> {
@@ -222,12 +229,7 @@ fn decode_runtime(field: &Field) -> Option<Runtime> {
 }
 
 fn decode_cni(field: &Field) -> Option<Cni> {
-    let has_calico_key = |entries: &[yaml::Entry]| entries.iter().any(|entry| entry.key == "calico");
-    let other_plugins = ["cilium", "flannel", "addon"];
-    if let yaml::Value::Map(entries) = field.value()
-        && !has_calico_key(entries)
-        && entries.iter().any(|entry| other_plugins.contains(&entry.key.as_str()))
-    {
+    if names_other_plugin(field) {
         field.report_with_hint("this key is for Calico", "write `other_cni: {addon: NAME}` instead");
         return None;
     }
@@ -252,24 +254,22 @@ fn decode_cni(field: &Field) -> Option<Cni> {
     Some(cni)
 }
 
+/// Whether `cni` names another plugin than Calico.
+fn names_other_plugin(field: &Field) -> bool {
+    let yaml::Value::Map(entries) = field.value() else { return false };
+    let has_key = |key: &str| entries.iter().any(|entry| entry.key == key);
+    !has_key("calico") && ["cilium", "flannel", "addon"].into_iter().any(has_key)
+}
+
 fn decode_network(field: &Field) -> Option<Network> {
     let mut keys = field.mapping()?;
-    let cidrs = |f: &Field| f.list(Field::parse);
     let mut network = Network {
-        node_cidrs: keys
-            .required("node_cidrs", |f| {
-                let cidrs: Vec<Cidr> = cidrs(f)?;
-                if matches!(f.value(), yaml::Value::List(items) if items.is_empty()) {
-                    f.report("at least one network is required");
-                }
-                Some(cidrs)
-            })
-            .unwrap_or_default(),
-        bmc_cidrs: keys.optional_or("bmc_cidrs", Vec::new(), cidrs),
-        pod_cidr: keys.optional("pod_cidr", |f| decode_cidr(f, values::cidr::Family::V4)),
-        pod_cidr6: keys.optional("pod_cidr6", |f| decode_cidr(f, values::cidr::Family::V6)),
-        service_cidr: keys.optional("service_cidr", |f| decode_cidr(f, values::cidr::Family::V4)),
-        service_cidr6: keys.optional("service_cidr6", |f| decode_cidr(f, values::cidr::Family::V6)),
+        node_cidrs: keys.required("node_cidrs", decode_node_networks).unwrap_or_default(),
+        bmc_cidrs: keys.optional_or("bmc_cidrs", Vec::new(), |f| f.list(Field::parse)),
+        pod_cidr: keys.optional("pod_cidr", |f| decode_cidr(f, Family::V4)),
+        pod_cidr6: keys.optional("pod_cidr6", |f| decode_cidr(f, Family::V6)),
+        service_cidr: keys.optional("service_cidr", |f| decode_cidr(f, Family::V4)),
+        service_cidr6: keys.optional("service_cidr6", |f| decode_cidr(f, Family::V6)),
         node_mask: keys.optional_or("node_mask", defaults::node_mask(), |f| f.integer(1..=32)),
         node_mask6: keys.optional_or("node_mask6", defaults::node_mask6(), |f| f.integer(1..=128)),
         vips: keys.optional_or("vips", Vec::new(), |f| f.list(rules::address)),
@@ -288,12 +288,24 @@ fn decode_network(field: &Field) -> Option<Network> {
     Some(network)
 }
 
+fn decode_node_networks(field: &Field) -> Option<Vec<Cidr>> {
+    let cidrs = field.list(Field::parse)?;
+    if is_empty_list(field) {
+        field.report("at least one network is required");
+    }
+    Some(cidrs)
+}
+
+fn is_empty_list(field: &Field) -> bool {
+    matches!(field.value(), yaml::Value::List(items) if items.is_empty())
+}
+
 /// Decodes a network that must be of the given address family.
-fn decode_cidr(field: &Field, family: values::cidr::Family) -> Option<Cidr> {
+fn decode_cidr(field: &Field, family: Family) -> Option<Cidr> {
     let cidr: Cidr = field.parse()?;
     if cidr.family() != family {
         let key = field.path().rsplit('.').next().unwrap_or_default().trim_end_matches('6');
-        let correct_key = if family == values::cidr::Family::V4 { format!("{key}6") } else { key.to_owned() };
+        let correct_key = if family == Family::V4 { format!("{key}6") } else { key.to_owned() };
         field.report_with_hint(
             format!("{cidr} is an {} network", cidr.family()),
             format!("write it under `{correct_key}`"),
@@ -343,7 +355,7 @@ fn decode_listener(field: &Field) -> Option<Listener> {
 }
 
 fn decode_allowed_networks(field: &Field) -> Option<Vec<Cidr>> {
-    if matches!(field.value(), yaml::Value::List(networks) if networks.is_empty()) {
+    if is_empty_list(field) {
         field.report_with_hint("expected at least one network", "to allow all clients, remove this key");
     }
     field.list(Field::parse)
@@ -366,25 +378,26 @@ fn decode_advert_interval(field: &Field) -> Option<u32> {
 
 fn decode_health_check(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
-    let mode = [("track-file", CheckMode::TrackFile), ("script", CheckMode::Script)];
-    let mode = keys.optional_or("mode", CheckMode::default(), |f| f.one_of(&mode));
-    let decode_interval = |f: &Field| {
-        let ms: u32 = f.integer(10..=60000)?;
-        let is_valid = mode == CheckMode::TrackFile || ms.is_multiple_of(1000);
-        if !is_valid {
-            f.report("keepalived runs scripts at whole seconds: use a multiple of 1000 in script mode");
-        }
-        if is_valid { Some(ms) } else { None }
-    };
+    let mode_choices = [("track-file", CheckMode::TrackFile), ("script", CheckMode::Script)];
+    let mode = keys.optional_or("mode", CheckMode::default(), |f| f.one_of(&mode_choices));
     let default_interval = if mode == CheckMode::Script { 1000 } else { defaults::interval_ms() };
     let check = Check {
         mode,
-        interval_ms: keys.optional_or("interval_ms", default_interval, decode_interval),
+        interval_ms: keys.optional_or("interval_ms", default_interval, |f| decode_check_interval(f, mode)),
         rise: keys.optional_or("rise", defaults::rise(), |f| f.integer(1..=100)),
         fall: keys.optional_or("fall", defaults::fall(), |f| f.integer(1..=100)),
     };
     keys.finish();
     Some(check)
+}
+
+fn decode_check_interval(field: &Field, mode: CheckMode) -> Option<u32> {
+    let interval_ms: u32 = field.integer(10..=60000)?;
+    if mode == CheckMode::Script && !interval_ms.is_multiple_of(1000) {
+        field.report("keepalived runs scripts at whole seconds: use a multiple of 1000 in script mode");
+        return None;
+    }
+    Some(interval_ms)
 }
 
 fn decode_defaults(field: &Field) -> Option<Defaults> {
@@ -470,7 +483,7 @@ fn decode_roles(field: &Field) -> Option<Vec<Role>> {
     if roles.len() < listed_count {
         field.report("a role occurs twice");
     }
-    if matches!(field.value(), yaml::Value::List(items) if items.is_empty()) {
+    if is_empty_list(field) {
         field.report_with_hint("at least one role is required", "lb, control-plane, etcd, worker, monitor");
     }
     Some(roles)
@@ -479,8 +492,8 @@ fn decode_roles(field: &Field) -> Option<Vec<Role>> {
 fn decode_bmc(field: &Field) -> Option<Bmc> {
     let mut keys = field.mapping()?;
     let address = keys.required("address", rules::address);
-    let kind = [("redfish", BmcKind::Redfish), ("ipmi", BmcKind::Ipmi)];
-    let kind = keys.optional_or("kind", BmcKind::default(), |f| f.one_of(&kind));
+    let kind_choices = [("redfish", BmcKind::Redfish), ("ipmi", BmcKind::Ipmi)];
+    let kind = keys.optional_or("kind", BmcKind::default(), |f| f.one_of(&kind_choices));
     let user = keys.optional("user", Field::text);
     let password = keys.optional("password", rules::secret_reference);
     let fingerprint = keys.optional("fingerprint", rules::fingerprint);

@@ -91,26 +91,29 @@ pub struct SetupProblem {
 
 /// Returns what keeps cluster-up from building the document's cluster; nothing if [`parse`] refuses it.
 pub fn setup_problems(text: &str) -> Vec<SetupProblem> {
-    match (parse(text), yaml::parse(text)) {
-        (Ok(platform), Ok(tree)) => check::find_setup_problems(&platform, &tree),
-        _ => Vec::new(),
-    }
+    let Some((platform, tree)) = parse_with_tree(text) else { return Vec::new() };
+    check::find_setup_problems(&platform, &tree)
 }
 
 /// Returns the settings that would lose data, expose a secret, cause an outage or have no effect, except those
 /// that the document accepts; nothing if [`parse`] refuses it.
 pub fn dangers(text: &str, also_accepted: &[String]) -> Vec<Problem> {
-    let (Ok(mut platform), Ok(tree)) = (parse(text), yaml::parse(text)) else { return Vec::new() };
+    let Some((mut platform, tree)) = parse_with_tree(text) else { return Vec::new() };
     platform.accept.extend_from_slice(also_accepted);
     check::dangers::find(&platform, &tree)
 }
 
 /// Returns what may not work, but cannot be told from the document; nothing if [`parse`] refuses it.
 pub fn warnings(text: &str) -> Vec<Problem> {
-    match (parse(text), yaml::parse(text)) {
-        (Ok(platform), Ok(tree)) => check::warnings::find(&platform, &tree),
-        _ => Vec::new(),
-    }
+    let Some((platform, tree)) = parse_with_tree(text) else { return Vec::new() };
+    check::warnings::find(&platform, &tree)
+}
+
+/// Returns a valid document with its YAML tree, which gives a problem its line.
+fn parse_with_tree(text: &str) -> Option<(Platform, yaml::Node)> {
+    let platform = parse(text).ok()?;
+    let tree = yaml::parse(text).ok()?;
+    Some((platform, tree))
 }
 
 fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {
@@ -123,17 +126,17 @@ fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Prob
         check::validate(platform, &tree, &problems, check_overlaps);
     }
     yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);
-    match platform {
-        Some(mut platform) if problems.is_empty() => {
-            derive::fill_derived(&mut platform);
-            Ok(platform)
-        }
-        _ => {
-            let mut problems = problems.into_sorted();
-            yaml::add_protection_hints(&mut problems, &tree, &switches::PROTECTIONS);
-            Err(KIND.explain(&tree, problems))
-        }
+
+    if problems.is_empty()
+        && let Some(mut platform) = platform
+    {
+        derive::fill_derived(&mut platform);
+        return Ok(platform);
     }
+
+    let mut problems = problems.into_sorted();
+    yaml::add_protection_hints(&mut problems, &tree, &switches::PROTECTIONS);
+    Err(KIND.explain(&tree, problems))
 }
 
 // The tests in `tests/` use the crate by its name.

@@ -38,19 +38,7 @@ impl Validator<'_> {
 
     fn check_server_values(&self, path: &str, addon: &Addon) {
         for (key, value) in &addon.values {
-            let (is_valid, expected) = match addon.value_class(key).map_or("", |_| key.as_str()) {
-                "replicas" => {
-                    (value.as_u64().is_some_and(|n| (1..=MAX_REPLICAS).contains(&n)), "a number from 1 to 50")
-                }
-                "storage" | "memory" => (crate::catalog::mebibytes(value).is_some(), "a size such as 100Gi"),
-                "storage_class" => (value.is_string(), "the name of a storage class"),
-                "ca_key" => (
-                    value.as_str().is_some_and(|text| text.parse::<fault::SecretRef>().is_ok()),
-                    "env:NAME or file:PATH",
-                ),
-                _ => (false, "one of the keys replicas, memory, storage and storage_class"),
-            };
-            if !is_valid {
+            if let Some(expected) = unmet_expectation(addon, key, value) {
                 self.report(format!("{path}.values.{key}"), format!("expected {expected}"));
             }
         }
@@ -161,4 +149,28 @@ fn addresses_within(range: &str, addresses: &[IpAddr]) -> Option<Vec<IpAddr>> {
     } else {
         None
     }
+}
+
+/// Returns what a server's value should be, if it is something else.
+fn unmet_expectation(addon: &Addon, key: &str, value: &serde_json::Value) -> Option<&'static str> {
+    const KNOWN_KEYS: &str = "one of the keys replicas, memory, storage and storage_class";
+
+    // Only the keys that this add-on takes have a class.
+    if addon.value_class(key).is_none() {
+        return Some(KNOWN_KEYS);
+    }
+
+    let (is_valid, expected) = match key {
+        "replicas" => {
+            (value.as_u64().is_some_and(|count| (1..=MAX_REPLICAS).contains(&count)), "a number from 1 to 50")
+        }
+        "storage" | "memory" => (crate::catalog::mebibytes(value).is_some(), "a size such as 100Gi"),
+        "storage_class" => (value.is_string(), "the name of a storage class"),
+        "ca_key" => (
+            value.as_str().is_some_and(|text| text.parse::<fault::SecretRef>().is_ok()),
+            "env:NAME or file:PATH",
+        ),
+        _ => (false, KNOWN_KEYS),
+    };
+    if is_valid { None } else { Some(expected) }
 }
