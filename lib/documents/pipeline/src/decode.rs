@@ -49,9 +49,12 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
             decode_named_entries(f, |name, f| Some((decode_database_name(name, f)?, decode_database(f)?)))
         }),
         kafka: keys.optional("kafka", decode_kafka),
-        topics: required_unless(!captures.is_empty(), &mut keys, "topics", |f| {
-            decode_named_entries(f, |name, f| Some((decode_topic_name(name, f)?, decode_topic(f)?)))
-        }),
+        // A capture creates the topics of its tables.
+        topics: if captures.is_empty() {
+            keys.required("topics", decode_topics).unwrap_or_default()
+        } else {
+            keys.optional("topics", decode_topics).unwrap_or_default()
+        },
         captures,
         sources: keys.optional_or("sources", Vec::new(), |f| f.list(|f| Some(decode_source(f)))),
         windows: keys.optional_or("windows", Vec::new(), |f| f.list(|f| Some(decode_window_step(f)))),
@@ -74,14 +77,8 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
     Some(pipeline)
 }
 
-/// Decodes a key that only a document with a capture may omit.
-fn required_unless<T: Default>(
-    has_capture: bool,
-    keys: &mut MappingReader,
-    key: &'static str,
-    read: impl FnOnce(&Field) -> Option<T>,
-) -> T {
-    if has_capture { keys.optional(key, read) } else { keys.required(key, read) }.unwrap_or_default()
+fn decode_topics(field: &Field) -> Option<BTreeMap<String, Topic>> {
+    decode_named_entries(field, |name, f| Some((decode_topic_name(name, f)?, decode_topic(f)?)))
 }
 
 /// Decodes a mapping with user-defined keys.
@@ -98,24 +95,27 @@ fn decode_database_name(name: &str, field: &Field) -> Option<String> {
     let is_valid = (1..=63).contains(&name.len()) && name.chars().all(is_allowed);
     if !is_valid {
         field.report("a name is 1 to 63 letters, digits, `-` and `_`");
+        return None;
     }
-    if is_valid { Some(name.to_owned()) } else { None }
+    Some(name.to_owned())
 }
 
 fn decode_topic_name(name: &str, field: &Field) -> Option<String> {
     let is_valid = validators::is_topic_name(name);
     if !is_valid {
         field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
+        return None;
     }
-    if is_valid { Some(name.to_owned()) } else { None }
+    Some(name.to_owned())
 }
 
 fn decode_field_name(name: &str, field: &Field) -> Option<String> {
     let is_valid = validators::is_field_name(name);
     if !is_valid {
         field.report("a field's name is 1 to 256 bytes without control characters");
+        return None;
     }
-    if is_valid { Some(name.to_owned()) } else { None }
+    Some(name.to_owned())
 }
 
 fn decode_database(field: &Field) -> Option<Database> {
@@ -182,23 +182,25 @@ fn decode_registry(field: &Field) -> Option<Registry> {
 }
 
 pub(crate) fn decode_kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
-    decode_named_entries(field, |name, f| {
-        let is_allowed =
-            |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
-        if name.is_empty() || !name.chars().all(is_allowed) {
-            f.report("a setting's name is made of a-z, 0-9 and dots");
-            return None;
-        }
-        // The document is shared, so it must not contain secrets.
-        if ["password", "secret", "sasl.username", "private"].iter().any(|keyword| name.contains(keyword)) {
-            f.report_with_hint(
-                "secrets do not belong in this file",
-                "use kafka.security with env:NAME or file:PATH",
-            );
-            return None;
-        }
-        Some((name.to_owned(), f.text()?))
-    })
+    decode_named_entries(field, decode_kafka_setting)
+}
+
+fn decode_kafka_setting(name: &str, field: &Field) -> Option<(String, String)> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
+    if name.is_empty() || !name.chars().all(is_allowed) {
+        field.report("a setting's name is made of a-z, 0-9 and dots");
+        return None;
+    }
+
+    // The document is shared, so it must not contain secrets.
+    if ["password", "secret", "sasl.username", "private"].iter().any(|keyword| name.contains(keyword)) {
+        field.report_with_hint(
+            "secrets do not belong in this file",
+            "use kafka.security with env:NAME or file:PATH",
+        );
+        return None;
+    }
+    Some((name.to_owned(), field.text()?))
 }
 
 fn decode_topic(field: &Field) -> Option<Topic> {
@@ -224,19 +226,22 @@ fn decode_source(field: &Field) -> Source {
     let mut source = Source::default();
     let Some(mut keys) = field.mapping() else { return source };
     let mode_choices = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
-    source.name = keys.required("name", validators::label).unwrap_or_default();
     let engine_choices = [("native", SourceEngine::Native), ("nifi", SourceEngine::Nifi)];
+
+    source.name = keys.required("name", validators::label).unwrap_or_default();
     source.engine = keys.optional_or("engine", SourceEngine::default(), |f| f.one_of(&engine_choices));
     source.from = keys.required("from", validators::name).unwrap_or_default();
     keys.former("role");
     source.table = keys.required("table", validators::name).unwrap_or_default();
     source.columns = keys.optional_or("columns", Vec::new(), names_or_empty);
+
     source.mode = keys.optional_or("mode", Mode::default(), |f| f.one_of(&mode_choices));
     source.cursor = keys.optional_or("cursor", Vec::new(), names_or_empty);
     source.overlap = keys.optional_or("overlap", Span::default(), Field::parse);
     source.slot = keys.optional("slot", decode_slot_name);
     source.publication = keys.optional("publication", validators::name);
     source.server_id = keys.optional("server_id", |f| f.integer(1..=u32::MAX));
+
     source.accept_gaps = keys.optional_or("accept_gaps", false, Field::boolean);
     source.accept_schema = keys.optional_or("accept_schema", false, Field::boolean);
     source.resnapshot = keys.optional("resnapshot", Field::text);
@@ -267,8 +272,9 @@ pub(crate) fn decode_slot_name(field: &Field) -> Option<String> {
     let is_valid = (1..=63).contains(&slot_name.len()) && slot_name.chars().all(is_allowed);
     if !is_valid {
         field.report("a slot's name is 1 to 63 of a-z, 0-9 and `_`");
+        return None;
     }
-    if is_valid { Some(slot_name) } else { None }
+    Some(slot_name)
 }
 
 fn decode_window_step(field: &Field) -> Windows {
@@ -296,6 +302,7 @@ fn decode_window_step(field: &Field) -> Windows {
     let Some(mut keys) = field.mapping() else { return windows };
     let engine_choices = [("native", Engine::Native), ("spark", Engine::Spark)];
     let emit_choices = [("final", Emit::Final), ("update", Emit::Update), ("both", Emit::Both)];
+
     windows.name = keys.required("name", validators::label).unwrap_or_default();
     windows.engine = keys.optional_or("engine", Engine::default(), |f| f.one_of(&engine_choices));
     windows.from =
@@ -307,6 +314,7 @@ fn decode_window_step(field: &Field) -> Windows {
     if let Some(window) = keys.required("window", decode_window_shape) {
         windows.window = window;
     }
+
     windows.by = keys.optional_or("by", Vec::new(), names_or_empty);
     windows.aggregates = keys.required("aggregates", decode_aggregates).unwrap_or_default();
     windows.emit = keys.optional_or("emit", Emit::default(), |f| f.one_of(&emit_choices));
@@ -416,16 +424,25 @@ fn decode_join(field: &Field) -> Option<Join> {
     Some(join)
 }
 
+#[derive(Clone, Copy)]
+enum SinkKind {
+    Lake,
+    Warehouse,
+    Nosql,
+}
+
+/// Decodes a sink. Returns an empty lake for an invalid entry, so that later sinks keep their indexes.
 pub(crate) fn decode_sink(field: &Field) -> Sink {
     let placeholder = || Sink::Lake(Lake::default());
     let Some(mut keys) = field.mapping() else { return placeholder() };
-    let kind = keys.required("kind", |f| f.one_of(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));
-    match kind {
-        Some('l') => Sink::Lake(decode_lake(keys)),
-        Some('w') => Sink::Warehouse(decode_warehouse(keys)),
-        Some('n') => Sink::Nosql(decode_nosql(keys)),
+    let kind_choices =
+        [("lake", SinkKind::Lake), ("warehouse", SinkKind::Warehouse), ("nosql", SinkKind::Nosql)];
+    match keys.required("kind", |f| f.one_of(&kind_choices)) {
+        Some(SinkKind::Lake) => Sink::Lake(decode_lake(keys)),
+        Some(SinkKind::Warehouse) => Sink::Warehouse(decode_warehouse(keys)),
+        Some(SinkKind::Nosql) => Sink::Nosql(decode_nosql(keys)),
         // Without a valid kind, the other keys cannot be validated.
-        _ => placeholder(),
+        None => placeholder(),
     }
 }
 
@@ -465,10 +482,8 @@ fn decode_table_format(field: &Field) -> Option<TableFormat> {
 }
 
 fn decode_catalog(field: &Field) -> Option<String> {
-    match field.text()? {
-        name if name == "glue" => Some(name),
-        _ => validators::url(field, &["https", "http"]),
-    }
+    let name = field.text()?;
+    if name == "glue" { Some(name) } else { validators::url(field, &["https", "http"]) }
 }
 
 fn decode_partitions(field: &Field) -> Option<Vec<Partition>> {

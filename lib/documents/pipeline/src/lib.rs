@@ -61,6 +61,12 @@ pub use workload::{Nifi, Pods, Workload};
 pub use yaml::{MAX_BYTES, Problem};
 pub use zone::{UnknownZone, Weekday, Zone};
 
+const KIND: yaml::DocumentKind = yaml::DocumentKind {
+    key: "kafka",
+    file_name: "pipeline.yaml",
+    examples: include_str!("../examples.txt"),
+};
+
 /// Parses and validates a pipeline document.
 ///
 /// # Errors
@@ -75,15 +81,13 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
         check::check(pipeline, &tree, &problems);
     }
     yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);
-    match pipeline {
-        Some(pipeline) if problems.is_empty() => Ok(pipeline),
-        _ => Err(yaml::DocumentKind {
-            key: "kafka",
-            file_name: "pipeline.yaml",
-            examples: include_str!("../examples.txt"),
-        }
-        .explain(&tree, problems.into_sorted())),
+
+    if problems.is_empty()
+        && let Some(pipeline) = pipeline
+    {
+        return Ok(pipeline);
     }
+    Err(KIND.explain(&tree, problems.into_sorted()))
 }
 
 /// Parses a document that was valid when it was recorded. The rules across its fields may have become stricter since.

@@ -22,6 +22,8 @@ use crate::transform::Transform;
 use crate::workload::{Nifi, Pods, Workload};
 use crate::zone::{Weekday, Zone};
 
+const HOUR_MS: u64 = 3_600_000;
+
 /// A data pipeline from databases through topics and windowed aggregations to sinks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -91,7 +93,7 @@ impl Pipeline {
     pub fn max_pause(&self) -> Span {
         let interval = self.schedule.as_ref().and_then(|schedule| schedule.every);
         let two_runs = interval.map(|interval| Span::from_millis(interval.ms.saturating_mul(2)));
-        self.watch.freshness.or(two_runs).unwrap_or(Span::from_millis(25 * 3_600_000))
+        self.watch.freshness.or(two_runs).unwrap_or(Span::from_millis(25 * HOUR_MS))
     }
 }
 
@@ -329,7 +331,8 @@ pub struct Source {
 impl Source {
     /// Returns the interval at which a service reads the table.
     pub fn poll_interval(&self) -> Span {
-        self.every.unwrap_or(Span::from_millis(if self.mode == Mode::Snapshot { 86_400_000 } else { 10_000 }))
+        let default_ms = if self.mode == Mode::Snapshot { 24 * HOUR_MS } else { 10_000 };
+        self.every.unwrap_or(Span::from_millis(default_ms))
     }
 
     /// Whether the document says why the cursor passes no row that commits late.
