@@ -31,7 +31,7 @@ impl SecretFiles for Pipeline {
         for sink in &mut self.sinks {
             match sink {
                 Sink::Lake(lake) => {
-                    for url in &mut lake.catalog {
+                    if let Some(url) = &mut lake.catalog {
                         map_url(url, locate);
                     }
                     lake.catalog_token.map_paths(locate);
@@ -42,7 +42,7 @@ impl SecretFiles for Pipeline {
                     warehouse.password.map_paths(locate);
                 }
                 Sink::Nosql(store) => {
-                    for url in &mut store.url {
+                    if let Some(url) = &mut store.url {
                         map_url(url, locate);
                     }
                     store.password.map_paths(locate);

@@ -267,7 +267,7 @@ fn reports_a_value_of_the_wrong_type_at_its_field() {
         *field_value = if field_value.is_array() { json!({"a": 1}) } else { json!([[1]]) };
         let reported_problems = problems(&document);
         assert!(!reported_problems.is_empty(), "{path}");
-        for problem in reported_problems.iter() {
+        for problem in &reported_problems {
             assert_eq!(problem.path, path, "{problem}");
         }
     }

@@ -2,15 +2,13 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use fault::{Context, Result};
 use files::Lock;
 use process::{Retry, ShutdownInhibitor, StopSignal};
 
-/// The directory of the lock, below the node's root directory.
-const DIRECTORY: &str = "var/lib/bareplane/kubeadm";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Excludes other changes of a node's Kubernetes files, packages and services until it is dropped.
@@ -31,7 +29,7 @@ impl NodeLock {
     /// Fails with status 3 if another process still holds it at the deadline, or after a termination signal.
     pub fn acquire(root: &Path, deadline: Instant) -> Result<Self> {
         const CONTEXT: &str = "waiting for another change of this node";
-        let directory = root.join(DIRECTORY);
+        let directory = lock_directory(root);
         fs::create_dir_all(&directory).context(format!("creating {}", directory.display()))?;
         let path = directory.join("lock");
         if is_held_by_this_process(&path) {
@@ -53,8 +51,12 @@ impl NodeLock {
     /// Returns whether a change of this node has ever taken the lock. If not, checks need none, and a refusal
     /// leaves the node untouched.
     pub fn exists(root: &Path) -> bool {
-        root.join(DIRECTORY).exists()
+        lock_directory(root).exists()
     }
+}
+
+fn lock_directory(root: &Path) -> PathBuf {
+    root.join(records::host_files::KUBEADM_DIR.trim_prefix('/'))
 }
 
 /// Looks for an open descriptor of the file that holds a lock (`proc_pid_fdinfo(5)`).
@@ -77,7 +79,7 @@ mod tests {
     #[test]
     fn excludes_other_processes_but_not_its_holder() {
         let root = tempfile::tempdir().unwrap();
-        let path = root.path().join(DIRECTORY).join("lock");
+        let path = lock_directory(root.path()).join("lock");
         let is_free = || Command::new("flock").arg("-n").arg(&path).arg("true").status().unwrap().success();
         let outer = NodeLock::acquire(root.path(), Instant::now()).unwrap();
         drop(NodeLock::acquire(root.path(), Instant::now()).unwrap());

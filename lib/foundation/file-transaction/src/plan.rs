@@ -27,7 +27,7 @@ impl FileTree {
     /// `target` names the host in change records. Journals are stored in `/var/lib/bareplane/undo/TOOL`
     /// inside the tree.
     pub fn new(root: impl Into<PathBuf>, tool: &str, target: &str) -> Self {
-        let journal_dir = Path::new("/var/lib/bareplane/undo").join(tool);
+        let journal_dir = Path::new(records::host_files::UNDO_DIR).join(tool);
         Self {
             root: root.into(),
             journal_dir,

@@ -16,15 +16,16 @@ mod difference;
 mod file;
 mod finding;
 mod host;
+pub mod host_files;
 mod reject;
 mod rule;
 mod step;
 
-pub use self::host::*;
 pub use change::{Action, Change};
 pub use difference::Difference;
 pub use file::FileRecord;
 pub use finding::{Finding, Severity, Status};
+pub use host::{BmcEntry, ChangeClass, HostEntry, SshEntry, cluster_host_name};
 pub use reject::{Reject, RowError};
 pub use rule::Rule;
 pub use step::{NextStep, Step};
